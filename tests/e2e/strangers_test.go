@@ -343,7 +343,7 @@ func (s *siege) hello(t *testing.T, g *console.Guest, host string) (*thief, *che
 	hello := &checkpoint.Hello{
 		Version: checkpoint.Version, Guest: a.Guest, Term: a.Term, Primary: a.Primary, Replica: a.Replica, Stream: 666,
 		RAMPages: uint32(a.Spec.MemoryBytes / checkpoint.PageSize), Resume: true,
-		Boot: checkpoint.BootDigest(ledger.Image(), nil, []byte(a.Spec.Cmdline)),
+		Boot: checkpoint.BootDigest(ledger.Before(), nil, []byte(a.Spec.Cmdline)),
 	}
 	for _, d := range a.Spec.Disks {
 		hello.DiskSizes = append(hello.DiskSizes, d.SizeBytes)
@@ -440,7 +440,8 @@ func (s *siege) streams(t *testing.T) {
 				g := s.calm(t)
 				_, replica := twins(t, g)
 				said := s.log(t, replica)
-				if x, w := s.hello(t, g, g.Primary); w != nil && w.Refused == "" && w.LastEpoch != 0 {
+				x, w := s.hello(t, g, g.Primary)
+				if w != nil && w.Refused == "" && w.LastEpoch != 0 {
 					_, _ = x.Write(f.forge(t, x, w, g.Term)) // it may be closed in the middle
 					x.end(t)
 				}
@@ -450,7 +451,7 @@ func (s *siege) streams(t *testing.T) {
 					return
 				}
 				if try == 20 {
-					t.Fatalf("the replica has not said %q", f.say)
+					t.Fatalf("the replica has not said %q; its last answer to Hello was %+v", f.say, w)
 				}
 			}
 		})
