@@ -340,6 +340,9 @@ func (s *Server) start(r *http.Request) (any, error) {
 	if err := s.d.Guests().Control.Start(r.Context(), name, o); err != nil {
 		return nil, err
 	}
+	if before.Suspended.Stands() {
+		return s.resumed(r.Context(), q.Wait, before)
+	}
 	if wanted(q.Wait) {
 		err := s.comesUp(r.Context(), q.Wait, name, o.Host, func(a pact.Assignment) bool {
 			return a.Runs() && !a.IsGone(a.Primary) && (q.AcceptLoss == "" || a.Term > before.Term)

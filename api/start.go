@@ -26,16 +26,27 @@ func (s *Server) hindered(ctx context.Context, name, host string) []string {
 	if err != nil || a.Runs() {
 		return nil
 	}
-	if why := s.d.Guests().Hosts.Hinders(ctx, a, cmp.Or(host, a.CurrentDisk.Host)); why != "" {
+	if why := s.hinders(ctx, a, host); why != "" {
 		return []string{"the guest does not start until this is mended: " + why}
 	}
 	return nil
+}
+
+// hinders says what the host lacks that is to start a guest; "": nothing that is known. host is the operator's choice, if he has made one.
+func (s *Server) hinders(ctx context.Context, a pact.Assignment, host string) string {
+	if host = cmp.Or(host, s.d.Guests().Control.Starter(a)); host == "" {
+		return ""
+	}
+	return s.d.Guests().Hosts.Hinders(ctx, a, host)
 }
 
 // comesUp waits until a guest runs whose start was ordered: until its assignment says so, and until a process does. The error for one that
 // is down says what gets it going. host is the one that is to start it; "": that with its current disk.
 func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string, runs func(pact.Assignment) bool) error {
 	limit := startWait
+	if a, _ := s.d.Node().Guest(name); a.Suspended.Stands() {
+		limit = imageWait(a)
+	}
 	if w.WaitSeconds > 0 {
 		limit = seconds(w.WaitSeconds)
 	}
@@ -55,7 +66,7 @@ func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string,
 		}
 		h, hinders := s.d.Reports().Health(a), ""
 		if err != nil {
-			hinders = s.d.Guests().Hosts.Hinders(ctx, a, cmp.Or(host, a.CurrentDisk.Host))
+			hinders = s.hinders(ctx, a, host)
 		}
 		switch {
 		case health.IsDown(h.State), hinders != "":

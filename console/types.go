@@ -159,7 +159,7 @@ type Guest struct {
 	CurrentDisk string `json:"current_disk"`
 	// State is one word for people and scripts: "stopped", "starting", "solo", "syncing", "protected", "unprotected" (it is mirrored, and a
 	// takeover would fail now), "deciding", "switching", "stopping", "down" (it should run, and nobody runs it), "lost" (the same, and nobody may
-	// start it) or "unknown" (the asked member reaches neither a majority nor anybody who runs it).
+	// start it), "suspending", "suspended" or "unknown" (the asked member reaches neither a majority nor anybody who runs it).
 	State string `json:"state"`
 	// Detail says what it waits for.
 	Detail string `json:"detail,omitempty"`

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/logging"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/replica/suspend"
 )
 
 // Main runs the process that the file at path describes until its part is over, and returns its exit code.
@@ -60,12 +61,15 @@ func Main(path string) (int, error) {
 		if errors.Is(err, store.ErrBusy) {
 			return link.ExitDiskBusy, err
 		}
+		if errors.Is(err, suspend.ErrUnusable) {
+			return link.ExitUnusable, err
+		}
 		return link.ExitFailed, err
 	}
 	up.Store(p)
 	code := p.wait(ctx)
 	log.Info("exit", zap.Int("code", code))
-	if code == link.ExitFailed {
+	if code == link.ExitFailed || code == link.ExitUnusable {
 		return code, errors.New(p.why)
 	}
 	return code, nil

@@ -57,6 +57,7 @@ type process struct {
 	life      life
 	thaw      thawer
 	backups   backups
+	saved     savedMemory
 	why       string // it ends; set before exit
 	// confinement is how the process is shut in, for people.
 	confinement string
@@ -100,6 +101,11 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 		return nil, err
 	}
 	undo = append(undo, p.events.Close)
+	image, err := openSaved(cfg)
+	if err != nil {
+		return nil, err
+	}
+	undo = append(undo, func() { image.Close() })
 	if err := p.openStore(ctx); err != nil {
 		return nil, err
 	}
@@ -144,6 +150,9 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 	if p.streams != nil {
 		p.streams.run()
 	}
+	if image != nil {
+		p.watchers.Go(func() { p.load(watch, image) })
+	}
 	log.Info("ready", zap.Int("pid", os.Getpid()), zap.String("stream_address", p.streamAddress()))
 	return p, nil
 }
@@ -158,7 +167,8 @@ func (p *process) openRoles() {
 		},
 		Engine:  lockstep.Config{Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, CachePages: p.cfg.CachePages, OneProcessor: runtime.NumCPU() == 1},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
-		Turned: func() { p.life.begin(0); p.thaw.moved() }, End: p.end, Log: p.log,
+		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil) }, End: p.end, Log: p.log,
+		Save: p.save, Resumes: p.cfg.Resumes,
 	})
 }
 
@@ -253,7 +263,7 @@ func (p *process) end(code int, why string) {
 		p.why = why
 		p.roles.Stop()
 		p.announceStatus()
-		go p.finish(code)
+		go p.finish(p.saved.exitCode(code))
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 //
 //   - the marks beside its disks are replaced, and their directory synced: the guest's directory is there, and the
 //     process may make files in it, and replace its own;
+//   - the image of a suspended guest's memory: it makes that there too;
 //   - a certificate that was renewed: the daemon keeps a copy of what a process needs of the host's in a directory of
 //     its own, which is there, for reading;
 //   - the file of a dump: the daemon opens it (link.Message.File);
@@ -71,8 +72,11 @@ func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, error) {
 	return "full", nil
 }
 
-// diskDirs are the directories in which marks lie.
+// diskDirs are the directories in which marks lie, and the image of a suspended guest.
 func diskDirs(cfg link.ProcessConfig) (dirs []string) {
+	if cfg.Journal != "" {
+		dirs = append(dirs, guestDir(cfg))
+	}
 	for _, disk := range cfg.Disks {
 		dirs = append(dirs, filepath.Dir(disk))
 	}

@@ -32,6 +32,7 @@ func (p *process) hello() []link.Message {
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
 	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams}
+	all = append(all, link.OrderSuspend)
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -121,7 +122,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	e := p.roles.Engine()
 	if e == nil && (o.Kind == link.OrderSwitchover || o.Kind == link.OrderPowerButton || o.Kind == link.OrderKill || o.Kind == link.OrderBalloon ||
-		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease) {
+		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease || o.Kind == link.OrderSuspend) {
 		p.roles.Refused(o.Kind + ": the guest does not run here")
 		p.writesNothing(o, errNotHere.Error())
 		return
@@ -139,6 +140,9 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderBackup:
 		p.backUp(o, file)
 		file = nil
+	case link.OrderSuspend:
+		p.events.Note(audit.GuestStop, map[string]any{"reason": "it is suspended", "suspended": true})
+		e.Suspend()
 	case link.OrderKill:
 		e.Kill("by order")
 	case link.OrderBalloon:
@@ -283,6 +287,7 @@ func (p *process) status() link.Status {
 	p.tellLife(&s)
 	p.backups.tell(&s)
 	p.tellFreeze(&s)
+	p.saved.tell(&s)
 	if s.TimingsUs == nil {
 		s.TimingsUs = map[string]link.Summary{}
 	}

@@ -44,6 +44,7 @@ type Machine interface {
 // Pause is what an Engine needs of vmm.Pause.
 type Pause interface {
 	Capture(c *vmm.Capture) error
+	State() ([]byte, error)
 }
 
 // Host is the process around an Engine. None of its methods may block, or call back into the Engine

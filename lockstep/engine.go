@@ -52,6 +52,9 @@ type Engine struct {
 	mirror    mirror        // disk writes of the running epoch
 	final     Final         // the epoch after which the guest has stood still here
 
+	suspends   bool       // Suspend was called
+	standstill Standstill // of a guest that is suspended
+
 	twin    twin    // the replica, and the stream to it
 	repairs repairs // exchanges what one host can't read for the other's copy
 
@@ -212,6 +215,7 @@ func (e *Engine) step(ev core.Event) {
 			ask := func() { e.cfg.Host.Propose(a.Command) }
 			switch {
 			case e.left: // the guest is its replica's, if there is one
+			case a.Command.Suspend && e.standstill.State == nil: // it is asked again
 			case a.Command.Kind == pact.Stop:
 				e.parting = ask
 			default:

@@ -282,6 +282,8 @@ func (m *fakeMachine) Capture(c *vmm.Capture) error {
 	return nil
 }
 
+func (m *fakeMachine) State() ([]byte, error) { return []byte(m.state()), nil }
+
 func (m *fakeMachine) PageDirty(page int) (bool, error) {
 	m.lock.Lock()
 	defer m.lock.Unlock()

@@ -47,6 +47,9 @@ func (e *Engine) OnPause(p Pause) (goOn bool) {
 	start := time.Now()
 	e.mu.Lock()
 	defer func() {
+		if e.suspends {
+			e.keepStandstill(p)
+		}
 		goOn = e.epochs.Resumes(e.epochFacts())
 		// Whatever came up meanwhile gets a pause of its own.
 		e.kick()

@@ -53,6 +53,8 @@ type Handler interface {
 	// TakeReplica stops what is left of the primary that this process was, and returns the image as of
 	// the final epoch.
 	TakeReplica(pact.Assignment) (*Image, error)
+	// Suspended saves the guest's memory and state before End: the image, or what the primary that this process is has stood still with.
+	Suspended(pact.Term, *Image) error
 	// End stops everything that still runs, drops what is held, and drains the disks.
 	End(how core.Ending, why string)
 }
@@ -103,6 +105,7 @@ type Side struct {
 	again    *time.Timer     // runs while there is a question to repeat
 	losing   map[uint32]bool // pages of the image that were lost, and that the session does not know of yet
 	image    *Image          // used by the one session that owns it, or by work
+	unsaved  error           // why core.Save has failed; used by work
 	closed   bool
 
 	work    chan func() // jobs that may take their time, in order
@@ -277,9 +280,17 @@ func (s *Side) do(a core.Action) {
 			}
 			s.image = image
 		})
+	case core.Save:
+		s.later(func() {
+			s.waitSessions(0)
+			s.unsaved = s.cfg.Handler.Suspended(a.Term, s.image)
+		})
 	case core.End:
 		s.later(func() {
 			s.waitSessions(0)
+			if s.unsaved != nil {
+				a.How, a.Why = core.EndFailed, "save the guest's memory: "+s.unsaved.Error()
+			}
 			s.cfg.Handler.End(a.How, a.Why)
 		})
 	}

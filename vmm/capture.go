@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/vmm/memory"
-	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // Capture takes what one checkpoint consists of on the guest's side. It is made once and used
@@ -86,13 +85,8 @@ var errNoPause = errors.New("a pause is used after its OnPause has returned")
 // page is damaged; it has been reported as a MemoryFault too.
 func (p *Pause) Capture(c *Capture) error {
 	m := p.m
-	if !p.valid.Load() {
-		return errNoPause
-	}
-	for _, v := range m.vcpus {
-		if v.saveErr != nil {
-			return fmt.Errorf("save the state of vCPU %d: %w", v.id, v.saveErr)
-		}
+	if err := p.saved(); err != nil {
+		return err
 	}
 	c.Timings = p.timings
 	t0 := time.Now()
@@ -114,10 +108,8 @@ func (p *Pause) Capture(c *Capture) error {
 		return err
 	}
 	t2 := time.Now()
-	m.saveErr = nil
-	c.State = platform.AppendState(c.State[:0], m.saveOrder)
-	if m.saveErr != nil {
-		return fmt.Errorf("save the machine's state: %w", m.saveErr)
+	if c.State, err = m.appendState(c.State[:0]); err != nil {
+		return err
 	}
 	t3 := time.Now()
 	if err := m.dirty.clear(true); err != nil {

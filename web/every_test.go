@@ -30,6 +30,9 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/switchover":      doneTo("ehr-web", "switchover", nil),
 	"POST /api/v1/guests/{name}/protect":         doneTo("alone", "protect", nil),
 	"POST /api/v1/guests/{name}/renew":           doneTo("ehr-web", "renew", nil),
+	"POST /api/v1/guests/{name}/suspend":         doneTo("ehr-web", "suspend", url.Values{"name": {"ehr-web"}}),
+	"POST /api/v1/guests/{name}/resume":          doneTo("asleep", "resume", nil),
+	"POST /api/v1/guests/{name}/discard-memory":  doneTo("asleep", "discard-memory", url.Values{"name": {"asleep"}}),
 	"POST /api/v1/guests/{name}/reset":           doneTo("ehr-web", "reset", url.Values{"name": {"ehr-web"}}),
 	"POST /api/v1/guests/{name}/dump":            doneTo("crashed", "dump", url.Values{"path": {"/srv/dump"}}),
 	"POST /api/v1/guests/{name}/fault":           doneTo("ehr-web", "fault", url.Values{"name": {"ehr-web"}}),
@@ -119,6 +122,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 		site.Set("/guests/crashed", crashed)
+		site.Set("/guests/asleep", asleep)
 		w := New(site, nil)
 		answer := post(w, g.post, g.fields)
 		meant := http.NewServeMux()

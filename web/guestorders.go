@@ -20,6 +20,9 @@ type guestField = field[*console.Guest]
 func runs(g *console.Guest) bool    { return g.Primary != "" && !waits(g) }
 func stopped(g *console.Guest) bool { return g.State == health.Stopped }
 
+// suspended says that some host has the guest's memory, also while it is being saved or read.
+func suspended(g *console.Guest) bool { return g.Assignment.Suspended.Stands() }
+
 // waits says that a guest should run and does not: a host, or something that it lacks, has to come first.
 func waits(g *console.Guest) bool {
 	return g.State == health.Down || g.State == health.Lost || g.State == health.Starting
@@ -66,18 +69,23 @@ func agentSaid(g *console.Guest, said json.RawMessage) (*view, string, error) {
 // orders are all of them, in the order in which they are shown.
 var orders = []order[*console.Guest]{
 	{ID: "start", Title: "Start", Notice: "%[1]s boots. It is protected as soon as its copy is complete.", fits: stopped, checked: true, body: once},
+	{ID: "resume", Title: "Resume", Notice: "%[1]s goes on where it stood still. It is protected as soon as its copy is complete.",
+		fits: func(g *console.Guest) bool { return suspended(g) && !waits(g) }, checked: true, body: once},
 	{ID: "switchover", Title: "Move to the other host", Notice: "%[1]s goes on from %[3]s. Connections stay, and clients wait for some milliseconds.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, body: once},
 	{ID: "protect", Title: "Make a new copy", Notice: "The other host gets a copy of %[1]s again. Its users notice nothing.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica == "" && len(g.Spec.Hosts) > 1 }, checked: true, body: once},
 	{ID: "stop", Title: "Stop", Notice: "%[1]s is shut down as by its power button. Its users lose it until it is started again.", Typed: true, fits: runs, checked: true, body: once},
 	{ID: "call-off", path: "stop", Title: "Don't start it", Notice: "%[1]s does not run now, and is not started either until somebody orders that again.", fits: waits, checked: true, body: once},
+	{ID: "suspend", Rare: true, Title: "Suspend", Notice: "%[1]s stands still, and its hosts save its memory. Its users lose it until it is resumed.", Typed: true, fits: runs, checked: true, body: once},
+	{ID: "discard-memory", Rare: true, Title: "Discard its memory", Notice: "%[1]s is stopped, as if its plug had been pulled. Whatever it has not saved to its disks is lost.", Typed: true, fits: suspended,
+		body: confirmed},
 	{ID: "reset", Rare: true, Title: "Restart at once", Notice: "%[1]s boots again as by its reset button. Whatever it has not saved is lost, and its users wait until it is up.", Typed: true, fits: runs, checked: true, body: plainly},
 	{ID: "kill", Rare: true, path: "stop", Title: "Stop by force", Notice: "%[1]s is stopped at once, as by pulling its plug. Whatever it has not saved is lost.", Typed: true, fits: runs,
 		body: func(*console.Guest, url.Values) (map[string]any, error) {
 			return map[string]any{"force": true, "wait_seconds": -1}, nil
 		}},
-	{ID: "start-from", Rare: true, path: "start", Title: "Start from an old copy", Admin: true, Typed: true, fits: func(g *console.Guest) bool { return !runs(g) },
+	{ID: "start-from", Rare: true, path: "start", Title: "Start from an old copy", Admin: true, Typed: true, fits: func(g *console.Guest) bool { return !runs(g) && !suspended(g) },
 		Notice: "%[1]s starts from a disk copy that may lack its last writes. What is missing there is lost for good. Do this only if the host with the current copy does not come back.",
 		Fields: []guestField{
 			{Name: "host", Label: "Host whose copy is used", Must: true},
@@ -166,10 +174,8 @@ var orders = []order[*console.Guest]{
 		}, body: hardware},
 	{ID: "cpu", Title: "Processor", Admin: true, Setting: true, Notice: "%[1]s sees another processor from its next start on.", fits: stopped,
 		Fields: []guestField{{Name: "policy", Label: "Processor", Help: "pair: what all of its hosts have; host; or a level like x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }}}, body: text("policy")},
-	{ID: "delete", gone: true, method: http.MethodDelete, Title: "Delete", Admin: true, Typed: true, Setting: true, Notice: "%[1]s is forgotten. Its disks are moved aside on each host, not erased.", fits: stopped,
-		body: func(g *console.Guest, _ url.Values) (map[string]any, error) {
-			return map[string]any{"confirm": g.Name}, nil
-		}},
+	{ID: "delete", gone: true, method: http.MethodDelete, Title: "Delete", Admin: true, Typed: true, Setting: true, Notice: "%[1]s is forgotten. Its disks are moved aside on each host, not erased. Saved memory is.",
+		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, body: confirmed},
 }
 
 // diskSizes are those of a guest's disks, in MiB.
@@ -220,6 +226,11 @@ func hardware(g *console.Guest, q url.Values) (map[string]any, error) {
 }
 
 func plainly(*console.Guest, url.Values) (map[string]any, error) { return map[string]any{}, nil }
+
+// confirmed orders something for which the guest's name has been typed.
+func confirmed(g *console.Guest, _ url.Values) (map[string]any, error) {
+	return map[string]any{"confirm": g.Name}, nil
+}
 
 // once orders something whose outcome the guest's page shows as it comes about.
 func once(*console.Guest, url.Values) (map[string]any, error) {

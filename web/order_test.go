@@ -112,18 +112,22 @@ func TestRefusedOrder(t *testing.T) {
 	}
 }
 
+// asleep is a guest that is suspended.
+var asleep = invented.M{"name": "asleep", "state": "suspended", "assignment": invented.M{"suspended": invented.M{"term": 3, "hosts": []string{"a", "b"}}}}
+
 // crashed is a guest that stands still, so that its memory can be looked at.
 var crashed = invented.M{"name": "crashed", "state": "solo", "primary": "a", "processes": []invented.M{{"host": "a", "status": invented.M{"role": "primary", "kept": "panic"}}}}
 
 // A page offers what can be done now. What would be refused, or is untrue of a guest that nobody runs, is not there.
 func TestOrdersFitTheGuest(t *testing.T) {
-	site := invented.Calm().WithPast(time.Now()).Set("/guests/crashed", crashed).
+	site := invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).
 		Set("/guests/lost", invented.M{"name": "lost", "state": "down", "primary": "a"}).
 		Set("/guests/waits", invented.M{"name": "waits", "state": "starting"}).
 		Set("/guests/drive", invented.M{"name": "drive", "state": "protected", "primary": "a", "replica": "b", "spec": invented.M{"cdrom": invented.M{"drive": true}}})
 	w := New(site, nil)
 	for guest, c := range map[string]struct{ offered, not string }{
 		"ris":     {"stop reset backup", "dump cdrom call-off start-from"},
+		"asleep":  {"resume discard-memory delete", "start start-from suspend stop cpu"},
 		"crashed": {"dump stop reset", "call-off"},
 		"lost":    {"call-off start-from", "stop reset kill agent balloon backup fault switchover"},
 		"waits":   {"call-off start-from", "stop reset start"},
@@ -162,14 +166,14 @@ func TestSettingsAreToldAsTheyAre(t *testing.T) {
 
 // Every order of the command line about a guest has a button.
 func TestEveryOrderIsOffered(t *testing.T) {
-	site := invented.Night().WithPast(time.Now()).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting"})
+	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting"})
 	for _, who := range []struct {
 		role       string
 		all, admin bool
 	}{{"administrator", true, true}, {"operator", true, false}, {"viewer", false, false}} {
 		site.Set("/session", invented.M{"name": "x", "role": who.role})
 		pages := ""
-		for _, g := range []string{"ehr-web", "reports", "pacs", "crashed", "waits"} {
+		for _, g := range []string{"ehr-web", "reports", "pacs", "crashed", "waits", "asleep"} {
 			_, page := get(t, New(site, nil), "/guests/"+g)
 			pages += page
 		}

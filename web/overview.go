@@ -62,7 +62,7 @@ func (v *visit) rows() ([]row, error) {
 		r := row{guest: g}
 		if a := by[g.Name]; a != nil {
 			r.Ready, r.Percent, r.SecondsLeft = a.Ready, a.Percent, a.SecondsLeft
-			if !a.Ready && g.State != health.Stopped {
+			if !a.Ready && !health.Rests(g.State) {
 				r.Why = a.Sentence
 				if len(a.Reasons) > 0 {
 					r.Why = capital(a.Reasons[0].Text, a.Reasons[0].Host)

@@ -45,7 +45,7 @@ func toneOf(state string, against []reason, ready bool) tone {
 	switch {
 	case ready:
 		return well
-	case state == health.Stopped || state == health.Stopping:
+	case health.Rests(state) || state == health.Stopping:
 		return quiet
 	case health.IsDown(state), state == health.Starting && len(against) > 0: // nobody runs it, and somebody has to see to that
 		return act

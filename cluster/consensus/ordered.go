@@ -117,6 +117,8 @@ func operators(k pact.Kind) bool {
 	switch k {
 	case pact.Create, pact.Delete, pact.SetDesired, pact.SetCPU, pact.SetSlow, pact.SetPanic, pact.SetStop, pact.SetAfter, pact.SetHosts, pact.SetSwitch, pact.SetCDROM, pact.SetHardware:
 		return true
+	case pact.Suspend, pact.Resume, pact.Discard:
+		return true
 	}
 	return false
 }

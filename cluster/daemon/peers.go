@@ -107,6 +107,7 @@ func (d *Daemon) leftAlone() func(guest string) string {
 // outlook tells this host's keepers what the other hosts mean for a guest.
 func (d *Daemon) outlook(a pact.Assignment) (o keeper.Outlook) {
 	o.Chosen = d.chosenForReplica(a)
+	o.Resumes = a.Suspended.Stands() && d.resumer(a) == d.name
 	if slices.Contains(a.Spec.Hosts, d.name) {
 		o.Unfit = d.guests.Processors.Unfit(a, d.name)
 	}
@@ -114,6 +115,16 @@ func (d *Daemon) outlook(a pact.Assignment) (o keeper.Outlook) {
 		o.Twin = d.twins.Twin(a, func(host string) bool { return d.quarantine.Bars(a, host, judge.NewReplica) != "" })
 	}
 	return o
+}
+
+// resumer is the host that is to resume a suspended guest. One that is in maintenance does it only if no other can.
+func (d *Daemon) resumer(a pact.Assignment) string {
+	able := func(purpose judge.Purpose) func(string) bool {
+		return func(host string) bool {
+			return (host == d.name || d.gossip.State(host) == gossip.Alive) && d.quarantine.Bars(a, host, purpose) == ""
+		}
+	}
+	return cmp.Or(a.Resumer(able(judge.Departure)), a.Resumer(able(judge.LastResort)))
 }
 
 // chosenForReplica says whether a replica of a guest is wanted on this host.

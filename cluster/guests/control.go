@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
 )
 
 // minBalloon is what a guest is left with at least, in bytes: any stock kernel lives in it.
@@ -46,10 +47,14 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		return fmt.Errorf("%w: a host is chosen only by an order that accepts a loss; without one the guest starts where its current disk is (%s)", refusal.ErrRefused, a.CurrentDisk.Host)
 	}
 	if o.Loss == "" {
-		if a.Runs() {
+		if a.Runs() || a.Suspended.Stands() {
 			return nil
 		}
 		return c.p.worked(a.CurrentDisk.Host)
+	}
+	if a.Suspended.Stands() {
+		return fmt.Errorf("%w: the guest is suspended, and any host with its memory resumes it without a loss. It boots only after `pollux guest discard-memory %s`",
+			refusal.ErrRefused, plain.Shell(name))
 	}
 	if !slices.Contains(a.Spec.Hosts, o.Host) {
 		return fmt.Errorf("%w: name the host whose disk copy is to be used, one of %v", refusal.ErrRefused, a.Spec.Hosts)

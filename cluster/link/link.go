@@ -195,6 +195,9 @@ type Status struct {
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
 
+	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
+	Memory *Memory `json:"memory,omitempty"`
+
 	// Timings are the last epochs' and the last takeover's phases in microseconds, by name:
 	// "stop", "harvest", "copy", "state", "clear", "resume", "pause", "encode", "send", "ack", "heal";
 	// "detect" (from the primary's last sign of life to the question for the guest), "decide" (Raft), "activate" (until the

@@ -26,6 +26,9 @@ type ProcessConfig struct {
 	// or "builtin:ledger".
 	Spec pact.Spec `json:"spec"`
 
+	// Resumes is the term of the suspension whose image, beside Journal, the process is to read and to go on from; 0: none.
+	Resumes pact.Term `json:"resumes,omitempty"`
+
 	// Disks are this host's copies, in the order of Spec.AllDisks. The process creates a file that is
 	// missing (sparse, of the spec's size). Beside each lies <file>.mark (the disk mark).
 	Disks []string `json:"disks,omitempty"`

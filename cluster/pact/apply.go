@@ -115,6 +115,16 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return setCDROM(a, cmd)
 	case SetHardware:
 		return setHardware(a, cmd)
+	case Suspend:
+		return a.CanSuspend()
+	case Saved:
+		return saved(a, cmd)
+	case ImageLost:
+		return imageLost(a, cmd)
+	case Resume:
+		return wantResumed(a, cmd)
+	case Discard:
+		return discard(a)
 	case Start:
 		return start(a, cmd, floor)
 	case Stop:

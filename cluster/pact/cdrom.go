@@ -35,6 +35,9 @@ func (a Assignment) CanSetCDROM() string {
 	if !a.Spec.CDROM.Drive && (a.Mode != Stopped || a.Desired != DesiredStopped) {
 		return "the guest has no drive, and gets one only while it is stopped"
 	}
+	if !a.Spec.CDROM.Drive {
+		return a.KeepsMachine()
+	}
 	return ""
 }
 

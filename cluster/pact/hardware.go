@@ -55,6 +55,9 @@ const maxGrowths = 64
 // With returns the guest's spec with other hardware, or says why it can't have that.
 func (a Assignment) With(h Hardware) (s Spec, refused string) {
 	s = a.Spec.Clone() // copies that were handed out must not change
+	if why := a.KeepsMachine(); why != "" && (h.cold(s) != "" || !s.has(Hardware{DiskBytes: h.DiskBytes})) {
+		return a.Spec, why
+	}
 	if cold := h.cold(s); cold != "" && a.Mode != Stopped {
 		return a.Spec, fmt.Sprintf("%s can't change while the guest is %s; stop it first", cold, a.Mode)
 	} else if cold != "" && a.Desired != DesiredStopped {

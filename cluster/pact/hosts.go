@@ -16,6 +16,7 @@ func setHosts(a *Assignment, cmd Command) string {
 		return why
 	}
 	a.Spec.Hosts = slices.Clone(cmd.Hosts)
+	a.Suspended.without(func(host string) bool { return !slices.Contains(cmd.Hosts, host) })
 	if a.Term == 0 || !slices.Contains(a.Spec.Hosts, a.CurrentDisk.Host) {
 		// Nothing was ever written, or nothing is ever kept: the guest starts on the first of its hosts.
 		a.CurrentDisk.Host = a.Spec.Hosts[0]
@@ -35,6 +36,11 @@ func Holds(a Assignment, leaves func(host string) bool) string {
 	}
 	if a.Mode == Protected && leaves(a.Replica.Host) {
 		return fmt.Sprintf("%s is the guest's replica and may take it over", a.Replica.Host)
+	}
+	if s := a.Suspended; s.Stands() && !slices.ContainsFunc(s.Hosts, func(host string) bool { return !leaves(host) }) {
+		if i := slices.IndexFunc(s.Keepers(), leaves); i >= 0 {
+			return fmt.Sprintf("the guest is suspended, and its memory is on %s", s.Keepers()[i])
+		}
 	}
 	if a.Term == 0 || !a.Spec.KeepsState() {
 		return ""

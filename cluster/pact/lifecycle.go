@@ -84,7 +84,7 @@ func setDesired(a *Assignment, cmd Command) string {
 	if !cmd.Desired.valid() {
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
 	}
-	a.Desired = cmd.Desired
+	a.Desired, a.Suspended.ResumeOn = cmd.Desired, ""
 	return ""
 }
 
@@ -96,6 +96,8 @@ func setCPU(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
 	case a.Desired != DesiredStopped:
 		return "the guest is about to start; stop it first"
+	case a.Suspended.Stands():
+		return a.KeepsMachine()
 	case cmd.CPU == nil:
 		return "it names no CPU"
 	}
@@ -139,6 +141,8 @@ func start(a *Assignment, cmd Command, floor Term) string {
 		return fmt.Sprintf("the primary %v may still run the guest; its host, or an operator for it, must say first that it is gone", a.Primary)
 	case a.Mode == Protected && !a.IsGone(a.Replica):
 		return fmt.Sprintf("the replica %v may still hold the guest's memory and is to take over; its host, or an operator for it, must say first that it is gone", a.Replica)
+	case a.Suspended.Stands() || cmd.Resume:
+		return resume(a, cmd)
 	}
 	unproven := proves(a, by.Host, cmd.MarkerTerm)
 	if unproven != "" && cmd.AcceptLoss == "" {
@@ -158,7 +162,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 	if unproven != "" {
 		a.Rewound = a.Term
 	}
-	a.Mode, a.Replica = Solo, Party{}
+	a.Mode, a.Replica, a.Suspended = Solo, Party{}, Suspension{}
 	a.Base, a.BaseTerm = 0, 0
 	return ""
 }
@@ -219,6 +223,9 @@ func stop(a *Assignment, cmd Command) string {
 	}
 	if !desired.valid() {
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
+	}
+	if cmd.Suspend {
+		a.Suspended = suspension(a)
 	}
 	a.Term++
 	a.Mode, a.Replica, a.Gone = Stopped, Party{}, nil

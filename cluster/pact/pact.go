@@ -54,6 +54,7 @@ type Assignment struct {
 	Replica Party `json:"replica"`
 	// Base is the oldest epoch from which the replica may promote, in the numbering of BaseTerm. Protect sets it to the
 	// epoch that it names, Switchover to the final epoch, and Promote to the epoch from which the new primary went on.
+	// A Start that resumes sets BaseTerm to the term of the suspension.
 	Base     Epoch `json:"base"`
 	BaseTerm Term  `json:"base_term"`
 	// CurrentDisk names the host whose disk copy is current, and the term whose durable marker proves
@@ -74,6 +75,8 @@ type Assignment struct {
 	// Rewound is the term of the last start from a disk copy that was not known to be current: from there on the guest
 	// may lack writes that it had acknowledged before. 0: there was no such start.
 	Rewound Term `json:"rewound,omitempty"`
+	// Suspended says where the memory of a stopped guest is kept, or why it is not.
+	Suspended Suspension `json:"suspended,omitzero"`
 	// Spec is what the operator asked for.
 	Spec Spec `json:"spec"`
 	// Desired says whether the guest is meant to run.
@@ -247,12 +250,25 @@ const (
 	NoOp        Kind = "noop"       // changes nothing; it makes followers learn the commit index
 )
 
+// The commands about a suspended guest, all of level 3. Stop and Start have their part in it too: see Suspension.
+const (
+	// Suspend changes nothing. It comes before an operator's order reaches the primary, whose guest can't go on once it has asked for its Stop:
+	// it shows that there is a majority, and that all members will understand that Stop.
+	Suspend   Kind = "suspend"
+	Saved     Kind = "saved"      // By = a process that has ended, said by its host's daemon: its image is whole
+	ImageLost Kind = "image-lost" // By.Host has no image that is of use: Reason
+	Resume    Kind = "resume"     // the operator wants the suspended guest to run, on Other.Host if that is named
+	Discard   Kind = "discard"    // the operator gives the saved memory up
+)
+
 // Level is the level that a cluster needs before a command of this kind is proposed (see consensus.Level).
 func (k Kind) Level() int {
 	switch k {
 	case SetPanic, SetStop, SetAfter, SetHosts, SetSwitch, SetClock, SetCDROM:
 		return 2
 	case SetHardware:
+		return 3
+	case Suspend, Saved, ImageLost, Resume, Discard:
 		return 3
 	}
 	return 1
@@ -296,6 +312,9 @@ type Command struct {
 	// Hardware, with SetHardware, is what the Spec gets.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
 	NoMarker bool     `json:"no_marker,omitempty"`
+	// Suspend, with Stop, has the guest's processes save its memory. Resume, with Start, says that the process has read its host's image.
+	Suspend bool `json:"suspend,omitempty" level:"3"`
+	Resume  bool `json:"resume,omitempty" level:"3"`
 	// Out, with KeepOut and Readmit, is the reason for which the host is kept out.
 	Out OutKind `json:"out,omitempty"`
 	// MarkerTerm, with Start, is the term of the durable marker on the starting host's disk.

@@ -21,6 +21,7 @@ func TestProperties(t *testing.T) {
 		newest := ""                  // the host that wrote the last one: whatever was said outside is on its disk
 		var sent []Command
 		var highest Term
+		images := map[string]Term{} // by host: of which suspension it has said that it has a whole one
 		if v := s.Apply(Command{Kind: Create, Guest: "g", ID: "c", Spec: spec()}, 1); !v.Applied {
 			rt.Fatal(v.Reason)
 		}
@@ -33,6 +34,7 @@ func TestProperties(t *testing.T) {
 			cmd := Command{
 				Kind: rapid.SampledFrom([]Kind{
 					Start, Stop, Protect, Promote, GoSolo, Surrender, Switchover, Cancel, Mark, Disclaim, Confirm, NoOp, SetDesired, SetCPU, SetSlow, SetPanic, SetStop, SetAfter, SetHosts, SetSwitch, SetClock, SetCDROM, SetHardware, Start, Protect, "fly",
+					Suspend, Saved, ImageLost, Resume, Discard,
 				}).Draw(rt, "kind"),
 				Guest: "g", ID: fmt.Sprint(i),
 				Term:    before.Term,
@@ -44,6 +46,14 @@ func TestProperties(t *testing.T) {
 				Hosts:    rapid.SampledFrom([][]string{{"a", "b"}, {"b", "c", "a"}, {"a"}, {"b", "c"}, {"a", "a"}}).Draw(rt, "hosts"),
 				Hardware: Hardware{MemoryBytes: uint64(1+i) << 20, DiskBytes: []uint64{uint64(i%7) << 20}},
 			}
+			if s := before.Suspended; s.Stands() && rapid.Bool().Draw(rt, "on its way") { // chance alone seldom comes to a resume
+				cmd.Kind = rapid.SampledFrom([]Kind{Saved, Resume, Start}).Draw(rt, "next")
+				if cmd.Other = (Party{}); cmd.Kind == Saved && len(s.Writing) > 0 {
+					cmd.By = rapid.SampledFrom(s.Writing).Draw(rt, "writer")
+				}
+			}
+			cmd.Suspend = cmd.Kind == Stop && rapid.Bool().Draw(rt, "suspend")
+			cmd.Resume = cmd.Kind == Start && before.Suspended.Stands() != (rapid.IntRange(0, 5).Draw(rt, "wrong start") == 5)
 			if rapid.IntRange(0, 9).Draw(rt, "wild term") == 0 {
 				cmd.Term = Term(rapid.IntRange(0, 12).Draw(rt, "term"))
 			}
@@ -109,6 +119,7 @@ func TestProperties(t *testing.T) {
 			}
 			if v.Applied && !dup {
 				judge(rt, cmd, before, after, newest)
+				judgeSuspension(rt, cmd, before, after, images)
 			}
 			if rapid.IntRange(0, 9).Draw(rt, "snapshot") == 0 {
 				s = reborn(rt, s)
@@ -134,7 +145,7 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 		}
 		// No stale disk ever starts without an order: the last marker is on the disk that is started from. What an order starts
 		// is the newest only when it has written a marker of its own.
-		if newest != "" && cmd.By.Host != newest && after.Rewound != after.Term {
+		if newest != "" && cmd.By.Host != newest && !cmd.Resume && after.Rewound != after.Term {
 			t.Fatalf("started on %s, the newest disk is on %s: %+v", cmd.By.Host, newest, before)
 		}
 		if after.Rewound == after.Term && cmd.AcceptLoss == "" {
@@ -146,6 +157,31 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 	}
 	if after.Mode == Protected && before.Mode == Solo && after.CurrentDisk.Host != after.Primary.Host {
 		t.Fatalf("protected with the current disk on %s: %+v", after.CurrentDisk.Host, after)
+	}
+}
+
+// judgeSuspension checks that a saved memory runs only where it was saved, with its machine, and before anything else has run.
+func judgeSuspension(t *rapid.T, cmd Command, before, after Assignment, images map[string]Term) {
+	switch cmd.Kind {
+	case Stop:
+		for _, p := range after.Suspended.Writing {
+			if !cmd.Suspend || !slices.Contains(before.Parties(), p) {
+				t.Fatalf("%v is to save a guest that it could not have run: %+v at %+v", p, cmd, before)
+			}
+		}
+	case Saved:
+		images[cmd.By.Host] = before.Term
+	case ImageLost:
+		delete(images, cmd.By.Host)
+	case Discard:
+		clear(images)
+	case Start:
+		if cmd.Resume != before.Suspended.Stands() || cmd.Resume && images[cmd.By.Host] != before.Term {
+			t.Fatalf("%+v at %+v, with the images %v", cmd, before, images)
+		}
+	}
+	if before.Suspended.Stands() && fmt.Sprint(before.Spec.MemoryBytes, before.Spec.Disks, before.Spec.CPU) != fmt.Sprint(after.Spec.MemoryBytes, after.Spec.Disks, after.Spec.CPU) {
+		t.Fatalf("%+v has changed the machine of a suspended guest", cmd)
 	}
 }
 

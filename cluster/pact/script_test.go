@@ -69,6 +69,9 @@ func play(t *testing.T, script string) string {
 		for _, p := range a.Gone {
 			fmt.Fprintf(&out, ", %s gone", brief(p))
 		}
+		if s := a.Suspended; s.Term != 0 {
+			fmt.Fprintf(&out, ", memory saved on %v of %v, meant to be %s", s.Hosts, s.Keepers(), a.Desired)
+		}
 		if strings.HasPrefix(line, string(SetHosts)) {
 			fmt.Fprintf(&out, ", hosts %s", strings.Join(a.Spec.Hosts, ","))
 		}
@@ -113,6 +116,10 @@ func parse(t *testing.T, line string) Command {
 			c.MarkerTerm = Term(n)
 		case "nomarker":
 			c.NoMarker = true
+		case "suspend":
+			c.Suspend = true
+		case "resume":
+			c.Resume = true
 		case "id":
 			c.ID = v
 		case "desired":

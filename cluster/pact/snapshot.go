@@ -150,7 +150,7 @@ func (a Assignment) Check() error {
 			}
 		}
 	}
-	return nil
+	return a.checkSuspension()
 }
 
 // EncodeCommand writes a command as a log entry.

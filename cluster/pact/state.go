@@ -71,6 +71,7 @@ func (s *State) Guests() []Assignment {
 func (a Assignment) Clone() Assignment {
 	a.Unproven = slices.Clone(a.Unproven)
 	a.Gone = slices.Clone(a.Gone)
+	a.Suspended = a.Suspended.clone()
 	a.Spec = a.Spec.Clone()
 	return a
 }

@@ -96,6 +96,9 @@ written something there that looks like another format.`, 2,
 			if err := o.ready(); err != nil {
 				return diskimage.Info{}, err
 			}
+			if err := notSuspended(args[1]); err != nil {
+				return diskimage.Info{}, err
+			}
 			var i diskimage.Info
 			err := o.watched(cmd, func() (err error) {
 				i, err = diskimage.Import(cmd.Context(), args[0], args[1], o.image)
@@ -148,6 +151,9 @@ func (p *program) diskCreateCommand() *cobra.Command {
 		func(_ *cobra.Command, args []string) (diskimage.Info, error) {
 			size, err := diskSize(args[1])
 			if err != nil {
+				return diskimage.Info{}, err
+			}
+			if err := notSuspended(args[0]); err != nil {
 				return diskimage.Info{}, err
 			}
 			return diskimage.Create(args[0], size, o.image.Replace)

@@ -20,6 +20,7 @@ func (p *program) guestCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+	cmd.AddCommand(p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
 	cmd.AddCommand(p.guestShowCommand())
 	cmd.AddCommand(
 		p.guestCreateCommand(), p.guestImportCommand(), p.guestStartCommand(), p.guestStopCommand(), p.guestDeleteCommand(),
@@ -119,7 +120,7 @@ func (p *program) guestStartCommand() *cobra.Command {
 	var o order
 	var r console.StartRequest
 	var yes bool
-	cmd := p.mutation("start", "Start a guest", `Start a stopped guest.
+	cmd := p.mutation("start", "Start a guest", `Start a stopped guest, or resume a suspended one.
 
 A disk copy that is not known to be current starts only with --accept-loss, which says in your words
 what loss you accept; this goes into the event log. So does --host-off: your word that a host is
@@ -180,7 +181,7 @@ ends with exit code 6 and says so, and the guest goes on shutting down.`, &o, tr
 func (p *program) guestDeleteCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("delete", "Forget a stopped guest", `Forget a stopped guest. Its disks are moved aside on each host, not erased.`, &o, false,
+	cmd := p.mutation("delete", "Forget a stopped guest", `Forget a stopped guest. Its disks are moved aside on each host, not erased. The memory of a suspended guest is erased.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			typed, err := confirm(cmd, yes || o.dryRun, "guest", name, "This takes the guest out of the cluster")
 			if err != nil {

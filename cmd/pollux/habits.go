@@ -21,6 +21,7 @@ var habits = map[string]map[string]string{
 	"pollux guest": {
 		"ls": "guest list", "info": "guest show", "boot": "guest start", "run": "guest start", "migrate": "guest switchover", "move": "guest switchover", "failover": "guest switchover",
 		"shutdown": "guest stop", "poweroff": "guest stop", "halt": "guest stop", "reboot": "guest reset", "restart": "guest reset", "snapshot": "guest backup",
+		"hibernate": "guest suspend", "save": "guest suspend", "managedsave": "guest suspend",
 		"remove": "guest delete", "rm": "guest delete", "destroy": "guest delete", "undefine": "guest delete", "resize": "guest set", "events": "events", "why": "why",
 	},
 	"pollux vm": {"list": "guest list", "ls": "guest list", "create": "guest create", "start": "guest start", "stop": "guest stop", "migrate": "guest switchover"},

@@ -158,7 +158,7 @@ func urgency(g *console.Guest) int {
 	switch {
 	case health.IsDown(g.State):
 		return 0
-	case g.State == health.Stopped:
+	case health.Rests(g.State):
 		return 3
 	case g.State != health.Protected:
 		return 1

@@ -63,6 +63,9 @@ func (h *replicaSide) Log(kind, text string) error {
 // only forbid.
 func (h *replicaSide) ColdStart(a pact.Assignment, decided time.Duration) error {
 	r := (*Roles)(h)
+	if r.cfg.Resumes != 0 || a.BaseTerm != 0 {
+		return r.resume(a, decided)
+	}
 	m, err := r.cfg.Store.Mark()
 	if err != nil {
 		return err

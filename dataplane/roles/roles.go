@@ -58,6 +58,10 @@ type Config struct {
 	Loadable func(state []byte) error
 	// Generation prepares the machine for a cold start under an assignment; nil: nothing is to be done.
 	Generation func(pact.Assignment)
+	// Save writes the image of a guest that was suspended in a term, and may take its time. Machine and disks are at rest.
+	Save func(pact.Term, lockstep.Standstill) error
+	// Resumes is the term of the suspension for which the process was started; 0: it was not. See Loaded.
+	Resumes pact.Term
 	// Engine has what a primary needs beyond that: how to dial its replica, where to the guest's words go, its budgets.
 	Engine lockstep.Config
 
@@ -91,6 +95,8 @@ type Roles struct {
 	engine   *lockstep.Engine // nil: not a primary
 	last     pact.Epoch       // from which the primary went on
 	accepted mark.State       // what an operator has accepted of the disks, for a cold start
+	stood    *time.Duration   // of Loaded; nil: nothing is
+	resumed  bool             // the Start for Config.Resumes has been applied
 	takeover takeover
 	unfit    string // why the copy could not go on here, until it may
 }
@@ -204,8 +210,11 @@ func (r *Roles) assigned(a pact.Assignment) {
 	if a.Term >= r.applied.Term {
 		r.applied = a
 	}
-	e := r.engine
+	e, outlived := r.engine, r.outlived(r.applied)
 	r.mu.Unlock()
+	if outlived {
+		r.side.Step(core.Abandon{})
+	}
 	// The primary's side first: what it learns stops it; what the replica's side learns may wait for that.
 	if e != nil {
 		e.Assigned(a)

@@ -147,6 +147,9 @@ func (a Propose) String() string {
 	if c.Epoch != 0 {
 		s += fmt.Sprintf(" epoch=%d", c.Epoch)
 	}
+	if c.Suspend {
+		s += " suspend"
+	}
 	s += " id=" + c.ID
 	if c.Reason != "" {
 		s += fmt.Sprintf(" (%s)", c.Reason)

@@ -44,6 +44,7 @@ type Core struct {
 	switching bool  // ordered, and not given up
 	shed      bool  // the replica is to be left, once nobody is entitled
 	power     string
+	suspend   bool // power is set because the guest is suspended
 	killed    string
 	fault     string
 	lostPage  string // a damaged page that nobody has the content of, and that the guest has not needed yet
@@ -213,7 +214,7 @@ func (c *Core) absorb(ev Event) {
 		c.blocksCopied(ev)
 	case PoweredOff:
 		if c.power == "" {
-			c.power = reason(ev.Why, "the guest switched itself off")
+			c.power, c.suspend = reason(ev.Why, "the guest switched itself off"), ev.Suspend
 			c.abandonSeal()
 			c.switching = false
 		}

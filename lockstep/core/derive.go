@@ -144,7 +144,7 @@ func (c *Core) decision() (pact.Command, bool) {
 		if c.doubtful() || c.marker < c.since {
 			return pact.Command{}, false // first what it still has to say
 		}
-		return pact.Command{Kind: pact.Stop, Reason: c.power}, true
+		return pact.Command{Kind: pact.Stop, Reason: c.power, Suspend: c.suspend}, true
 	case c.asked.cancel || protected && c.final != 0 && !c.switching && c.power == "":
 		c.asked.cancel = true
 		return pact.Command{Kind: pact.Cancel}, true
@@ -175,7 +175,7 @@ func (c *Core) ask(q pact.Command, again bool) {
 			continue // settled by the term
 		}
 		kept = append(kept, o)
-		if o.command.Kind == q.Kind && o.command.Epoch == q.Epoch && o.command.Other == q.Other && o.doubt == doubt {
+		if o.command.Kind == q.Kind && o.command.Epoch == q.Epoch && o.command.Other == q.Other && o.command.Suspend == q.Suspend && o.doubt == doubt {
 			old = &kept[len(kept)-1]
 		}
 	}

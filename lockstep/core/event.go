@@ -116,8 +116,11 @@ type (
 		Good   bool
 	}
 
-	// PoweredOff says that the guest switched itself off, and runs no more.
-	PoweredOff struct{ Why string }
+	// PoweredOff says that the guest switched itself off, and runs no more. With Suspend it has not: it is stopped, and its memory is to be kept.
+	PoweredOff struct {
+		Why     string
+		Suspend bool
+	}
 
 	// Killed is the operator pulling the guest's plug.
 	Killed struct{ Why string }

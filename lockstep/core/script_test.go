@@ -200,7 +200,9 @@ func parseEvent(f []string) (Event, error) {
 	case "blocks-copied":
 		return BlocksCopied{Stream: w.num("stream"), Read: w.num("read"), Epoch: pact.Epoch(w.num("epoch")), Good: w.has("good")}, nil
 	case "powered-off":
-		return PoweredOff{w.text()}, nil
+		return PoweredOff{Why: w.text()}, nil
+	case "suspended":
+		return PoweredOff{Why: w.text(), Suspend: true}, nil
 	case "killed":
 		return Killed{w.text()}, nil
 	}

@@ -188,6 +188,9 @@ type (
 	// Outdated marks this host's disk copies outdated, durably, where they are marked current.
 	Outdated struct{ Term pact.Term }
 
+	// Save writes the memory and the state of a guest that was suspended in a term. End follows.
+	Save struct{ Term pact.Term }
+
 	// End stops everything that still runs, drops what is held, drains the disks and ends the process.
 	End struct {
 		How Ending
@@ -218,6 +221,7 @@ func (Activate) action()    {}
 func (TakeReplica) action() {}
 func (Heard) action()       {}
 func (Outdated) action()    {}
+func (Save) action()        {}
 func (End) action()         {}
 func (Note) action()        {}
 

@@ -55,6 +55,9 @@ func (c *Core) blocksStart() bool {
 
 func (c *Core) appliedStopped() []Action {
 	switch {
+	case c.a.Suspended.Writes(c.self) && (c.begun || c.img.complete && !c.img.lost):
+		out := c.end(EndDone, fmt.Sprintf("the guest is suspended in term %d", c.a.Term))
+		return slices.Insert(out, len(out)-1, Action(Save{Term: c.a.Term})) // behind the stream's end, before that of the process
 	case c.state == Primary || c.state == Activating:
 		return c.end(EndDone, fmt.Sprintf("the guest is stopped in term %d", c.a.Term))
 	case c.img.touched:

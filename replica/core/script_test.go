@@ -167,6 +167,9 @@ func assignment(args map[string]string, num func(string) uint64) pact.Assignment
 		n, _ := strconv.ParseUint(term, 10, 64)
 		a.CurrentDisk = pact.DiskCopy{Host: host, Term: pact.Term(n)}
 	}
+	if p, ok := args["writing"]; ok {
+		a.Suspended = pact.Suspension{Term: a.Term, Writing: []pact.Party{party(p)}}
+	}
 	if p, ok := args["gone"]; ok {
 		a.Gone = []pact.Party{party(p)}
 	}

@@ -29,6 +29,7 @@ type Disk struct {
 	*os.File
 	size     atomic.Int64 // it only grows
 	ReadOnly bool
+	whole    bool            // DiskConfig.Whole
 	changes  *changes.Record // of all the guest's disks; nil: none
 	number   int             // index of the disk in changes, and at the gate
 	gate     *gate           // nil: there is none

@@ -99,7 +99,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		if err != nil {
 			return nil, err
 		}
-		disk.number, disk.gate = len(s.disks), &s.gate
+		disk.number, disk.gate, disk.whole = len(s.disks), &s.gate, d.Whole
 		s.disks = append(s.disks, disk)
 		if d.Whole && !d.ReadOnly && disk.device == nil {
 			_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other

@@ -519,4 +519,9 @@ func (m *machine) Capture(c *vmm.Capture) error {
 	return nil
 }
 
+// State implements lockstep.Pause.
+func (m *machine) State() ([]byte, error) {
+	return binary.LittleEndian.AppendUint64(nil, m.now.id), nil
+}
+
 var _ lockstep.Pause = (*machine)(nil)

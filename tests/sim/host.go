@@ -16,9 +16,11 @@ type host struct {
 	*node
 	g *guest
 
-	seen  int // index into the guest's history that this machine's log has come to; -1: nothing
-	noted pact.Term
-	disk  disk
+	seen     int // index into the guest's history that this machine's log has come to; -1: nothing
+	noted    pact.Term
+	disk     disk
+	saved    saved
+	unusable pact.Term // the suspension whose image a process could not read
 
 	procs    []*process
 	asking   map[string]bool
@@ -103,7 +105,7 @@ func (h *host) ended(p *process) {
 	h.w.after(h.w.small(), h.look)
 }
 
-func (h *host) spawn(cold bool) {
+func (h *host) spawn(cold bool, resumes pact.Term) {
 	if h.spawning {
 		return
 	}
@@ -119,6 +121,9 @@ func (h *host) spawn(cold bool) {
 		h.spawning = false
 		p := newProcess(h, cold)
 		h.procs = append(h.procs, p)
+		if resumes != 0 {
+			p.load(resumes)
+		}
 		if h.w.tracing {
 			h.w.tracef("%s        starts process %s of guest %s", h.name, short(p.party), h.g.name)
 		}

@@ -30,7 +30,7 @@ func (h *host) follow(a *pact.Assignment) {
 	switch {
 	case steps.Blocked != "":
 	case steps.Spawn:
-		h.spawn(steps.Cold)
+		h.spawn(steps.Cold, steps.Resumes)
 	case steps.Start != nil:
 		h.start(*steps.Start)
 	}
@@ -42,6 +42,7 @@ func (h *host) follow(a *pact.Assignment) {
 // decide asks the plan. Mistaken hosts tell it something else than what is, or do something else than what it says.
 func (h *host) decide(a *pact.Assignment) plan.Steps {
 	v := plan.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, Order: h.order, Disk: plan.Disk{State: h.disk.state, Term: h.disk.term}}
+	h.seeImage(&v)
 	m := h.w.mutant
 	if m.staleDisk && a.Desired == pact.DesiredRunning {
 		v.Order = &plan.Order{Loss: "all of it", Operator: "operator", Inconsistent: true}
@@ -52,7 +53,7 @@ func (h *host) decide(a *pact.Assignment) plan.Steps {
 		}
 	}
 	for _, p := range h.procs {
-		v.Processes = append(v.Processes, plan.Process{Party: p.party, Ready: true, Cold: p.cold})
+		v.Processes = append(v.Processes, plan.Process{Party: p.party, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
 	}
 	steps := plan.Decide(v)
 	if m.vain && a.Mode == pact.Protected && a.Primary.Host != h.name && a.IsGone(a.Replica) {
@@ -91,7 +92,7 @@ func (h *host) dismiss(a *pact.Assignment, abandon, stray []pact.Party) {
 	for i := len(h.procs) - 1; i >= 0; i-- {
 		o := h.procs[i]
 		asked := slices.Contains(abandon, o.party)
-		acts := o.role() == link.RolePrimary || o.role() == link.RoleLoser
+		acts := (o.role() == link.RolePrimary || o.role() == link.RoleLoser) && !a.Suspended.Writes(o.party)
 		if !asked && !slices.Contains(stray, o.party) && !(acts && !(a.Runs() && a.Primary == o.party)) {
 			delete(h.unwanted, o.party)
 			continue

@@ -34,6 +34,7 @@ type Mutant struct {
 	olderCopy       bool // answers for pages before the newest epoch has been applied
 	forgetsHarvest  bool // takes pages that a failed capture has harvested for clean
 	forgetsFlight   bool // takes pages that are on their way to the replica for its own
+	earlyImage      bool // saves the last epoch that was captured before the order to suspend
 	unlogged        bool // follows an operator's order that it could not log
 }
 

@@ -324,6 +324,7 @@ func (r *raft) edit(name string, change func(*pact.Assignment)) {
 
 func driverMutants() []*Mutant {
 	return []*Mutant{
+		{Name: "saves a suspended guest as it was before it stood still", earlyImage: true},
 		{Name: "resumes from any disk", staleDisk: true},
 		{Name: "says of processes that they have ended, and does not look", disclaimsLiving: true},
 		{Name: "writes the marker before the journal is on the disk", unflushed: true},

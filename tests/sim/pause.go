@@ -49,6 +49,7 @@ func (e *engine) pause() {
 			e.seal(s)
 		}
 	}
+	e.keepStandstill()
 	e.epochs.Resumes(e.epochFacts())
 }
 

@@ -27,6 +27,9 @@ type start struct {
 
 // engine is a model of lockstep's: what it does with each action, and which events it makes.
 type engine struct {
+	suspends   bool
+	standstill *saved // of a guest that is suspended; nil: it may still run
+
 	p    *process
 	w    *World
 	core *primary.Core
@@ -152,6 +155,9 @@ func (e *engine) step(ev primary.Event) {
 		case primary.EndEpoch:
 			e.epochs.End()
 		case primary.Propose:
+			if a.Command.Suspend && e.standstill == nil {
+				break // it is asked again
+			}
 			e.lastAsked = e.p.now()
 			e.p.propose(a.Command)
 		case primary.Fetch:

@@ -45,6 +45,9 @@ type process struct {
 	cold  bool // was started for a cold start
 	// accepts: by an operator's order it may start from a disk whose blocks are of different moments.
 	accepts bool
+	// resumes is the suspension for which it was started. It has loaded its image, and has resumed the guest.
+	resumes         pact.Term
+	loaded, resumed bool
 
 	alive       bool
 	frozenSince time.Duration
@@ -186,6 +189,9 @@ func (p *process) assigned(a *pact.Assignment) {
 			p.trace("learns of term %d", a.Term)
 		}
 		p.newest = *a
+	}
+	if p.outlived(&p.newest) {
+		p.abandon()
 	}
 	if e := p.engine; e != nil {
 		e.assigned(a)

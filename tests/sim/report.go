@@ -199,7 +199,7 @@ func (r *Report) Never() []string {
 			s = append(s, "fault "+k.name)
 		}
 	}
-	for _, k := range []pact.Kind{pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.SetHosts} {
+	for _, k := range []pact.Kind{pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.SetHosts, pact.Saved, pact.ImageLost} {
 		if r.Applied[k] == 0 {
 			s = append(s, "command "+string(k))
 		}

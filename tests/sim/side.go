@@ -191,6 +191,8 @@ func (s *side) do(a replica.Action) {
 		})
 	case replica.TakeReplica:
 		s.later(s.takeReplica)
+	case replica.Save:
+		s.later(func(done func()) { s.save(a.Term, done) })
 	case replica.End:
 		s.later(func(done func()) { s.end(a, done) })
 	}
@@ -224,6 +226,10 @@ func (s *side) whenIdle(id replica.Conn, fn func()) {
 }
 
 func (s *side) coldStart(a replica.ColdStart, decided time.Duration, done func()) {
+	if s.p.resumes != 0 || a.Assignment.BaseTerm != 0 {
+		s.resume(a.Assignment, decided, done)
+		return
+	}
 	d := &s.p.host.disk
 	order := mark.None
 	if cur := a.Assignment.CurrentDisk; s.p.accepts {

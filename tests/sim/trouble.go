@@ -48,6 +48,7 @@ var faultKinds = []faultKind{
 	{name: "power-off", do: (*trouble).powerOff, rare: 12, order: true},
 	{name: "guest-killed", do: (*trouble).killGuest, rare: 25, order: true},
 	{name: "host-leaves", do: (*trouble).hostLeaves, rare: 3, order: true},
+	{name: "suspend", do: (*trouble).suspend, rare: 5, order: true},
 	{name: "respite", do: (*trouble).respite, order: true},
 }
 

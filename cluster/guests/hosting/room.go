@@ -37,6 +37,9 @@ type room struct {
 	Large []string `json:"large,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
+	// Suspends says that the guest's processes here can save its memory, and ImageBytes is the room in its directory.
+	Suspends   bool   `json:"suspends,omitempty"`
+	ImageBytes uint64 `json:"image_bytes,omitempty"`
 	// Fails is why the guest's processes can't live here, where that has been so several times in a row.
 	Fails string `json:"fails,omitempty"`
 	// Disks are the bytes that each disk of a copy takes here already; a device of its own has no need of any.
@@ -106,7 +109,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 			here.Lacks, here.Nets = append(here.Lacks, lack), append(here.Nets, lack)
 		}
 	}
-	here.Fixed = h.fixed(q.Guest)
+	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
 	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
 	memory := watch.ReadMemory("/proc")
 	here.AvailableBytes, here.TotalBytes = memory.Available<<10, (memory.Total+memory.Swap)<<10
@@ -147,6 +150,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	free, err := watch.FreeBytes(cfg.StateDir)
 	lacks(err)
 	here.FreeBytes = free
+	here.ImageBytes, _ = watch.FreeBytes(dir) // a guest that was never here has none
 	return here, nil
 }
 

@@ -115,7 +115,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 		return k.Switchover(ctx)
 	case Balloon:
 		return k.TellPrimary(ctx, link.Order{Kind: link.OrderBalloon, MemoryBytes: o.MemoryBytes})
-	case link.OrderReset, link.OrderDump, link.OrderRelease:
+	case link.OrderReset, link.OrderDump, link.OrderRelease, link.OrderSuspend:
 		return k.TellPrimary(ctx, link.Order{Kind: o.Kind, Path: o.Path})
 	case link.OrderBackup, BackupSeries:
 		return k.Backup(ctx, o.Path, o.Kind == BackupSeries)

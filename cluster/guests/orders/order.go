@@ -63,6 +63,7 @@ var rules = map[string]rule{
 	Protect:                {forOperators, false},
 	Switchover:             {forOperators, true},
 	Balloon:                {forOperators, true},
+	link.OrderSuspend:      {forOperators, true},
 	link.OrderReset:        {forOperators, true},
 	link.OrderDump:         {forAdministrators, true},
 	link.OrderBackup:       {forAdministrators, true},

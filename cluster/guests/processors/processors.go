@@ -140,6 +140,9 @@ func (p *Processors) ForStopped(a pact.Assignment, policy string) (pact.Assignme
 	if a.Mode != pact.Stopped || a.Desired != pact.DesiredStopped {
 		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", refusal.ErrRefused, a.Mode, a.Desired)
 	}
+	if why := a.KeepsMachine(); why != "" {
+		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)
+	}
 	if policy == "" {
 		policy = a.Spec.CPU.Policy
 	}

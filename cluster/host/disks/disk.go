@@ -3,7 +3,7 @@
 //
 // The disks themselves are the data plane's. This package makes their directory, reads the marks by which a host knows what its copy is worth,
 // and puts aside what no guest may use any more: the disks of a deleted guest, and an image in whose place a replica is filled. It deletes
-// nothing but what a trial has left.
+// nothing but what a trial has left, and saved memory that nobody will resume.
 package disks
 
 import (
@@ -320,6 +320,9 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 			return fmt.Errorf("remove the disks of %s, which was there for a qualification: %w", guest, err)
 		}
 		return nil
+	}
+	if err := RemoveMemory(dir, ^pact.Term(0)); err != nil {
+		return fmt.Errorf("remove the saved memory of the deleted guest %s: %w", guest, err)
 	}
 	aside := deletedDir(cfg)
 	if err := durable.MkdirAll(aside, 0o700); err != nil {

@@ -54,6 +54,8 @@ type Parts struct {
 type Outlook struct {
 	// Chosen says that, of the guest's hosts, this is where a replica is wanted.
 	Chosen bool
+	// Resumes says that this host is to resume the guest, which is suspended.
+	Resumes bool
 	// Unfit says why this host can't run the guest; "": it can.
 	Unfit string
 	// Twin is where the replica of a guest listens that runs here; zero: nowhere.

@@ -68,6 +68,7 @@ type Keeper struct {
 	fails    atomic.Value    // a string: retries.lasting after the last look
 	unfit    string          // why this host can't run the guest, as the event log has it
 	stop     stopping
+	saved    savedMemory
 	ends     bool            // the guest is stopped because this host shuts down
 	asks     atomic.Bool     // the guest's agent is being asked to shut it down
 	last     pact.Assignment // at the last look
@@ -78,6 +79,7 @@ type Keeper struct {
 // known is what the loop remembers of a living process.
 type known struct {
 	cold     bool      // it was started for a cold start and has had no role since: its memory is blank
+	resumes  pact.Term // the suspension whose image it was started to read; 0: none
 	model    string    // of the CPU that the guest had when the process was started
 	began    time.Time // when this daemon has started it; zero: an earlier one has
 	unwanted time.Time // since when it should have ended; zero: it is wanted
@@ -94,10 +96,11 @@ type (
 	orderEnd   struct{} // this host shuts down, and the guest can't go on elsewhere
 	orderRetry struct{} // without a pause
 	spawnedOne struct {
-		p     *process.Process
-		cold  bool
-		model string // of the CPU
-		err   error
+		p       *process.Process
+		cold    bool
+		resumes pact.Term
+		model   string // of the CPU
+		err     error
 	}
 	said struct {
 		key string
@@ -183,10 +186,11 @@ func (k *Keeper) take(ctx context.Context, e any) {
 		}
 		k.SetNote("")
 		o := k.of(e.p.Party)
-		o.cold, o.model, o.began = e.cold, e.model, time.Now()
+		o.cold, o.resumes, o.model, o.began = e.cold, e.resumes, e.model, time.Now()
 		select {
 		case <-e.p.Done(): // its end was told before it was known
 			k.forget(e.p)
+			k.imageFailed(e.p, e.resumes)
 			k.starts.failed(time.Now(), k.whyEnded(e.p))
 		default:
 			k.mu.Lock()
@@ -299,6 +303,7 @@ func (k *Keeper) whyEnded(p *process.Process) string {
 func (k *Keeper) ended(p *process.Process) {
 	was := *k.of(p.Party)
 	k.forget(p)
+	k.imageFailed(p, was.resumes)
 	bad := p.Code != link.ExitDone && p.Code != link.ExitReplaced && p.Code != link.ExitDiscarded
 	switch {
 	case was.began.IsZero():
@@ -343,7 +348,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	}
 	v := plan.View{
 		Host: k.host.Config.Name, Guest: a, Exists: exists, Order: k.order, Chosen: outlook.Chosen, Unfit: outlook.Unfit,
-		Ending: k.host.ending.Load(), Bye: k.host.bye.Load(),
+		Ending: k.host.ending.Load(), Bye: k.host.bye.Load(), Resumes: outlook.Resumes,
 	}
 	k.tellUnfit(v.Unfit, a)
 	procs := k.Processes()
@@ -353,9 +358,10 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	if v.NeedsDisk() {
 		v.Disk = disks.Read(k.host.Config, a)
 	}
-	if exists && v.Order == nil && len(a.Spec.StartAfter) > 0 && v.Bars() == "" {
+	if exists && v.Order == nil && len(a.Spec.StartAfter) > 0 && (v.Bars() == "" || v.Resumes) {
 		v.Waits = k.host.waitsFor(a)
 	}
+	v.Image = k.image(a) // after the processes: one that has ended has left its image by now
 	p := plan.Decide(v)
 	if p.Left {
 		k.order = nil
@@ -365,11 +371,14 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	k.say(ctx, p.Say)
 	k.dismiss(p, procs, a, exists)
 	k.leave(a, p.Left && k.idle)
+	if exists {
+		k.clearImages(a)
+	}
 	switch {
 	case p.Blocked != "":
 		k.SetNote(p.Blocked)
 	case p.Spawn:
-		k.spawn(ctx, a, p.Cold)
+		k.spawn(ctx, a, p.Cold, p.Resumes)
 	case p.Start != nil:
 		k.start(ctx, *p.Start, v.Disk)
 	}
@@ -389,7 +398,9 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 // seen is what Decide has to know of a process.
 func (k *Keeper) seen(p *process.Process, a pact.Assignment) plan.Process {
 	o, suits := k.of(p.Party), p.Suits(a.Spec)
+	_, s, _ := p.Said()
 	return plan.Process{
+		Resumes: o.resumes, Loaded: s.Memory != nil && s.Memory.Read,
 		Party: p.Party, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
 		Moved: k.moved(p), Outdated: a.Mode == pact.Solo && (!suits || k.outdated(p)),
 	}
@@ -488,14 +499,14 @@ func (k *Keeper) start(ctx context.Context, c pact.Command, disk plan.Disk) {
 }
 
 // spawn starts a new process beside the loop.
-func (k *Keeper) spawn(ctx context.Context, a pact.Assignment, cold bool) {
+func (k *Keeper) spawn(ctx context.Context, a pact.Assignment, cold bool, resumes pact.Term) {
 	if k.spawning || !k.starts.due(time.Now()) || ctx.Err() != nil {
 		return
 	}
 	k.spawning = true
 	k.host.Tasks.Begin(func() {
-		p, err := k.host.spawn(a, k.tellFrom)
-		k.tell(spawnedOne{p, cold, a.Spec.CPU.Model, err})
+		p, err := k.host.spawn(a, resumes, k.tellFrom)
+		k.tell(spawnedOne{p, cold, resumes, a.Spec.CPU.Model, err})
 	})
 }
 
@@ -505,7 +516,7 @@ func (k *Keeper) dismiss(p plan.Steps, procs []*process.Process, a pact.Assignme
 		_, s, _ := o.Said()
 		abandon, stray := slices.Contains(p.Abandon, o.Party), slices.Contains(p.Stray, o.Party)
 		// It acts as the primary or drains as the loser, and the guest is not its own any more.
-		loser := (s.Role == link.RolePrimary || s.Role == link.RoleLoser) && exists && !(a.Runs() && a.Primary == o.Party)
+		loser := (s.Role == link.RolePrimary || s.Role == link.RoleLoser) && exists && !(a.Runs() && a.Primary == o.Party) && !a.Suspended.Writes(o.Party)
 		if !abandon && !loser && !stray {
 			k.of(o.Party).unwanted = time.Time{}
 			continue

@@ -13,7 +13,7 @@ import (
 )
 
 // spawn prepares this host for a guest and starts a process.
-func (h *Host) spawn(a pact.Assignment, tell func(any)) (*process.Process, error) {
+func (h *Host) spawn(a pact.Assignment, resumes pact.Term, tell func(any)) (*process.Process, error) {
 	ctx := h.Tasks.Context()
 	if a.Runs() && a.Primary.Host != h.Config.Name {
 		if err := disks.KeepImages(ctx, h.Config, a, h.events, h.Log); err != nil {
@@ -36,7 +36,7 @@ func (h *Host) spawn(a pact.Assignment, tell func(any)) (*process.Process, error
 	dir := h.Config.GuestDir(a.Guest)
 	t := h.Config.Timeouts
 	c := link.ProcessConfig{
-		Guest: a.Guest, Party: pact.Party{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec,
+		Guest: a.Guest, Party: pact.Party{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
 		Disks: disks.Paths(dir, a.Spec), Journal: disks.Journal(dir), Taps: taps,
 		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"),
 		PKI:          h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),

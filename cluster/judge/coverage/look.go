@@ -79,7 +79,7 @@ func See(a pact.Assignment, h health.Health, host string, majority bool, hears f
 		l.Sight = FromAfar
 	}
 	switch h.State {
-	case health.Stopped, health.Stopping:
+	case health.Stopped, health.Stopping, health.Suspending, health.Suspended:
 		l.State = Stopped
 		return l
 	case health.Protected, health.Switching:

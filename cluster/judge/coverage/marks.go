@@ -52,6 +52,10 @@ func (e *Event) isTurn() bool {
 	return slices.Contains([]string{started, stopped, booted, stands, goesSolo, takeover}, e.Kind) || e.Kind == switchover && e.text("role") != "replica"
 }
 
+// suspends and resumes say that a stop has kept the guest's memory, and that a start has gone on from it.
+func (e *Event) suspends() bool { return e.Kind == stopped && e.Detail["suspended"] == true }
+func (e *Event) resumes() bool  { return e.Kind == started && e.Detail["resumed"] == true }
+
 // isMove says that a host has found the guest better off on the other one, and gives it away.
 func (e *Event) isMove() bool {
 	return (e.Kind == fault || e.Kind == roleChange) && e.text("to") != "" && e.text("reason") != "" && e.text("what") != ""
@@ -60,6 +64,10 @@ func (e *Event) isMove() bool {
 // mark is what a timeline says of an event; empty: nothing.
 func (e *Event) mark() string {
 	switch {
+	case e.resumes():
+		return "resumed on " + e.Host
+	case e.suspends():
+		return "suspended"
 	case e.Kind == started:
 		return "started on " + e.Host
 	case e.Kind == stopped:

@@ -56,7 +56,7 @@ func Tell(s Scene) Story {
 
 // cause is the order that has led to an event, or what a host has said before it gave the guest away; nil: there is neither.
 func cause(before []Event, e Event) *Event {
-	orders := map[string][]string{started: {"start", "create"}, stopped: {"stop"}, booted: {"reset"}, switchover: {"switchover"}}[e.Kind]
+	orders := map[string][]string{started: {"start", "create", "resume"}, stopped: {"stop", "suspend"}, booted: {"reset"}, switchover: {"switchover"}}[e.Kind]
 	for _, o := range slices.Backward(before) {
 		if e.At.Sub(o.At) > orderTime || o.isTurn() {
 			return nil
@@ -71,6 +71,12 @@ func cause(before []Event, e Event) *Event {
 // happened says what the last change was.
 func (s *Scene) happened(all []Event, e Event) string {
 	when := e.At.In(s.Location).Format("2006-01-02 15:04:05")
+	if e.suspends() {
+		return fmt.Sprintf("On %s guest %s was suspended on host %s.", when, s.Guest, e.Host)
+	}
+	if e.resumes() {
+		return fmt.Sprintf("On %s guest %s was resumed on host %s, with the memory that it had when it was suspended.", when, s.Guest, e.Host)
+	}
 	switch e.Kind {
 	case started:
 		return fmt.Sprintf("On %s guest %s was started on host %s.", when, s.Guest, e.Host)
@@ -161,6 +167,8 @@ func (s *Scene) present(events []Event, last int) []string {
 		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), "Nothing is left to do."}
 	case health.Stopped:
 		return []string{"It is stopped, as it is meant to be."}
+	case health.Suspended:
+		return []string{fmt.Sprintf("It is suspended, as it is meant to be: %s.", s.Now.Detail)}
 	case health.Syncing:
 		return []string{fmt.Sprintf("It runs on host %s, and its replica is being filled: nobody can take it over until that is done.", s.Primary), "Nothing is left to do but to wait."}
 	}

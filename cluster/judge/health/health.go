@@ -23,6 +23,8 @@ import (
 const (
 	Stopped     = "stopped"
 	Stopping    = "stopping"
+	Suspending  = "suspending"  // it stands still, and its memory is being saved
+	Suspended   = "suspended"   // a host has its memory in a file, and can resume it
 	Starting    = "starting"    // it should run, and a host is about to start it
 	Solo        = "solo"        // it runs, and has no replica
 	Syncing     = "syncing"     // solo, while a replica is being filled
@@ -73,6 +75,7 @@ const (
 	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest does not live, or can't be asked
 	NoCopy       = "no-copy"        // a host answers, and says what keeps it from holding the guest's replica
 	NoDisk       = "no-disk"        // the current disk copy is on a host that does not answer
+	NoMemory     = "no-memory"      // the saved memory is on hosts that do not answer
 	NotStarted   = "not-started"    // the host that is to start the guest says what keeps it from that
 	NoStream     = "no-stream"      // the primary can't reach the replica, or is refused by it
 	ReplicaOff   = "replica-off"    // the replica was slow or given up, and is left alone for a while
@@ -228,6 +231,8 @@ func (f *Facts) state() string {
 	a := f.Guest
 	primary, replica := f.life(a.Primary), f.life(a.Replica)
 	switch {
+	case a.Suspended.Stands():
+		return f.suspendedState()
 	case a.Mode == pact.Stopped && a.Desired != pact.DesiredRunning:
 		return Stopped
 	case a.Mode == pact.Stopped, primary == ended && replica == ended && a.Desired == pact.DesiredRunning:
@@ -313,7 +318,7 @@ func (f *Facts) spoils() []Reason {
 // against are the reasons of a guest that has a replica, else these and what would spoil a takeover once it has one.
 func (f *Facts) against(h Health) []Reason {
 	a := f.Guest
-	if h.State == Protected || h.State == Unprotected || h.State == Stopped || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
+	if h.State == Protected || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
 		return h.Reasons
 	}
 	all := slices.Clone(h.Reasons)
@@ -397,6 +402,12 @@ func (f *Facts) down(state string) []Reason {
 	var all []Reason
 	if !f.majority("") {
 		all = append(all, f.noMajority(""))
+	}
+	if s := a.Suspended; s.Stands() {
+		if !slices.ContainsFunc(s.Keepers(), f.answers) {
+			all = append(all, f.unreachedMemory())
+		}
+		return all
 	}
 	if a.Runs() {
 		for _, p := range []pact.Party{a.Primary, a.Replica} {

@@ -67,7 +67,7 @@ func (f *Facts) copies() (all []Process) {
 
 // blocked is what keeps the host that is to start the guest from that. The others only say that it is not theirs to start.
 func (f *Facts) blocked() []Reason {
-	host := f.Guest.CurrentDisk.Host
+	host := Starter(f.Guest, f.answers)
 	if h := f.Hosts[host]; h.Note != "" {
 		return []Reason{{Code: NotStarted, Host: host, Text: host + ": " + h.Note, Since: h.NoteSince}}
 	}
@@ -100,6 +100,9 @@ func (f *Facts) doing(state string) string {
 	case Deciding:
 		return "Raft is asked who runs the guest"
 	case Starting:
+		if a.Suspended.Stands() {
+			return "it is about to be resumed"
+		}
 		if a.CurrentDisk.Host != "" {
 			return a.CurrentDisk.Host + " is about to start it"
 		}
@@ -109,7 +112,7 @@ func (f *Facts) doing(state string) string {
 
 // detail is the sentence for people: the reasons, or what happens; then what else the hosts and the guest's process say.
 func (f *Facts) detail(h Health) string {
-	if why := f.Hosts[f.Guest.Primary.Host].Forced; why != "" && f.Guest.Mode == pact.Stopped {
+	if why := f.Hosts[f.Guest.Primary.Host].Forced; why != "" && f.Guest.Mode == pact.Stopped && f.Guest.Suspended.Term == 0 {
 		return why
 	}
 	var all []string
@@ -122,15 +125,18 @@ func (f *Facts) detail(h Health) string {
 		add(r.text(false))
 	}
 	add(h.doing)
+	for _, text := range f.savedMemory() {
+		add(text)
+	}
 	for _, name := range f.Guest.Spec.Hosts {
 		told := slices.ContainsFunc(h.Reasons, func(r Reason) bool { return r.Host == name && (r.Code == NoCopy || r.Code == NotStarted) })
-		if o := f.Hosts[name]; o.Note != "" && !told && h.State != Starting && h.State != Stopped {
+		if o := f.Hosts[name]; o.Note != "" && !told && h.State != Starting && !Rests(h.State) {
 			add(Reason{Text: name + ": " + o.Note, Since: o.NoteSince}.text(false))
 		}
 	}
 	p := f.process(f.Guest.Primary)
 	switch {
-	case p == nil || p.Status == nil:
+	case p == nil || p.Status == nil || f.Guest.Suspended.Stands():
 	case p.Status.Facts == nil:
 		add(p.Status.Detail) // until level 2
 	default:

@@ -66,7 +66,7 @@ func (f *Filling) left() (time.Duration, bool) {
 
 // runs says that somebody runs the guest, or is about to.
 func (g *GuestFacts) runs() bool {
-	return g.Health.State != health.Stopped && !health.IsDown(g.Health.State)
+	return !health.Rests(g.Health.State) && !health.IsDown(g.Health.State)
 }
 
 // down says that the guest should run and does not.
@@ -232,8 +232,8 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 	switch {
 	case o.Ready:
 		o.Sentence = fmt.Sprintf("%s takes over if %s is lost.", g.Guest.Replica.Host, g.Guest.Primary.Host)
-	case g.Health.State == health.Stopped:
-		o.Sentence = "It is stopped."
+	case health.Rests(g.Health.State):
+		o.Sentence = fmt.Sprintf("It is %s.", g.Health.State)
 	case g.down():
 		o.Sentence = "It is down."
 	case g.Health.State == health.Starting, g.Guest.Primary.Host == "":

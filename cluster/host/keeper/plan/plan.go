@@ -30,6 +30,9 @@ type View struct {
 	Bye bool
 	// Waits says for which guests this one waits before it starts; "": for none.
 	Waits string
+	// Resumes says that, of the hosts with a suspended guest's memory, this one is to resume it.
+	Resumes bool
+	Image   Image
 }
 
 // Process is a data-plane process on this host.
@@ -41,6 +44,9 @@ type Process struct {
 	Moved bool
 	// Outdated says that it has other hardware than the guest has now, or that it runs a program that an upgrade has replaced and is not being filled.
 	Outdated bool
+	// Resumes is the term of the suspension for which it was started; 0: it was not. Loaded says that it has read the image.
+	Resumes pact.Term
+	Loaded  bool
 }
 
 // Disk is what the marks beside the host's copy of the guest's disks say.
@@ -72,13 +78,15 @@ type Order struct {
 
 // Steps is what a host should do about a guest now. What is not in it is left as it is.
 type Steps struct {
-	// Say are commands to propose: Disclaim and Stop, which only this host can say. Nothing else is done before they have become part of the
+	// Say are commands to propose: Disclaim, Stop, Saved and ImageLost, which only this host can say. Nothing else is done before they have become part of the
 	// assignment.
 	Say []pact.Command
 	// Spawn wants a new process.
 	Spawn bool
 	// Cold says that the new process is for a cold start.
 	Cold bool
+	// Resumes says that the new process is to read the image of that term.
+	Resumes pact.Term
 	// Start is the cold start to propose, by a process that is ready; nil: there is none.
 	Start *pact.Command
 	// Abandon are processes that are not wanted. They are told to end, and killed if they don't in time.
@@ -122,6 +130,8 @@ func Decide(v View) Steps {
 	}
 	allGone := a.Runs() && a.IsGone(a.Primary) && (a.Mode == pact.Solo || a.IsGone(a.Replica))
 	switch {
+	case a.Suspended.Stands():
+		v.suspended(&p)
 	case a.Mode == pact.Stopped || allGone:
 		v.idle(&p, allGone)
 	case a.Primary.Host == v.Host:

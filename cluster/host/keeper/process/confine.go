@@ -114,7 +114,7 @@ func (c *confiner) trusted(dir string) error {
 		return fmt.Errorf("look at the guest's directory: %w", err)
 	}
 	for _, e := range entries {
-		if disks.IsMark(e.Name()) {
+		if disks.IsMark(e.Name()) || disks.MemoryTerm(e.Name()) != 0 {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())

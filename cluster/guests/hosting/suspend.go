@@ -1,0 +1,48 @@
+package hosting
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// imageSpare is the room that is asked for beside that of the guest's memory, in bytes: for its machine's state, and for the host's logs.
+const imageSpare = 64 << 20
+
+// CheckSuspend says why a host with a copy of a running guest could not save its memory.
+func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
+	for _, p := range a.Parties() {
+		there, err := h.room(ctx, p.Host, a)
+		if err != nil {
+			return fmt.Errorf("the guest runs on: ask %s whether it can save its memory: %w", p.Host, err)
+		}
+		if why := there.lacksForImage(a.Spec); why != "" {
+			return fmt.Errorf("%w: the guest runs on: %s: %s", refusal.ErrRefused, p.Host, why)
+		}
+	}
+	return nil
+}
+
+// lacksForImage counts all of the guest's memory: until it stands still it can fill it with what does not compress.
+func (r room) lacksForImage(s pact.Spec) string {
+	switch need := s.MemoryBytes + imageSpare; {
+	case !r.Suspends:
+		return "the guest's process there is of an earlier version, which can't save its memory: `pollux guest renew` replaces it"
+	case r.ImageBytes < need:
+		return fmt.Sprintf("the guest's memory may take %s, and %s are left beside its disks in %s: make room there", size(need), size(r.ImageBytes), r.StateDir)
+	}
+	return ""
+}
+
+// suspends says whether this host's processes of a guest can save its memory.
+func (h *Hosts) suspends(guest string) bool {
+	for _, p := range h.p.Keepers.Processes() {
+		if p.Guest == guest && !p.Follows(link.OrderSuspend) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,51 @@
+package disks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// MemoryTerm says of which suspension a file of that name holds the guest's memory, or a part of it; 0: it is no such file. The guest's process
+// writes these.
+func MemoryTerm(name string) (t pact.Term) {
+	if _, err := fmt.Sscanf(name, link.MemoryName, &t); err != nil {
+		return 0
+	}
+	return t
+}
+
+// RemoveMemory removes from a guest's directory the saved memory of suspensions up to a term.
+func RemoveMemory(dir string, upTo pact.Term) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if t := MemoryTerm(e.Name()); t != 0 && t <= upTo && err == nil {
+			if err = os.Remove(filepath.Join(dir, e.Name())); errors.Is(err, fs.ErrNotExist) {
+				err = nil
+			}
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Suspended is the file with a suspended guest's memory that lies beside a disk; "": there is none.
+func Suspended(disk string) string {
+	if _, err := os.Lstat(disk + markSuffix); err != nil {
+		return "" // it is no guest's
+	}
+	entries, _ := os.ReadDir(filepath.Dir(disk))
+	for _, e := range entries {
+		if MemoryTerm(e.Name()) != 0 {
+			return filepath.Join(filepath.Dir(disk), e.Name())
+		}
+	}
+	return ""
+}

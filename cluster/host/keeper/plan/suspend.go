@@ -1,0 +1,72 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Image is what this host knows of its image of a suspended guest's memory.
+type Image struct {
+	Whole bool // its file is there
+	// Unread says that nobody could look whether it is.
+	Unread bool
+	// Unusable is why the process that wrote or read it has failed; "": none has.
+	Unusable string
+}
+
+// suspended: some host has the guest's memory, in a file or still in a process.
+func (v View) suspended(p *Steps) {
+	a, s := v.Guest, v.Guest.Suspended
+	if p.Say = v.imageNews(); len(p.Say) > 0 {
+		return
+	}
+	resumes := a.Desired == pact.DesiredRunning && v.Resumes && s.Has(v.Host)
+	switch {
+	case !resumes:
+	case v.Ending:
+		p.Blocked = v.Host + " shuts down; the guest is resumed when it is back"
+	case v.Disk.Unread != "":
+		p.Blocked = "what this host's disk copy is can't be read: " + v.Disk.Unread
+	default:
+		p.Blocked = cmp.Or(v.Unfit, v.Waits)
+	}
+	resumes = resumes && p.Blocked == ""
+	for _, o := range v.Processes {
+		switch {
+		case s.Writes(o.Party): // it has all the time that it needs
+		case !resumes || o.Resumes != s.Term:
+			p.Abandon = append(p.Abandon, o.Party)
+		case o.Ready && o.Loaded:
+			p.Start = &pact.Command{Kind: pact.Start, Guest: a.Guest, Term: a.Term, By: o.Party, Resume: true}
+		}
+	}
+	if resumes && len(v.Processes) == 0 {
+		p.Spawn, p.Resumes = true, s.Term
+	}
+}
+
+// imageNews is what this host owes the cluster about its image.
+func (v View) imageNews() []pact.Command {
+	a, s := v.Guest, v.Guest.Suspended
+	c := pact.Command{Kind: pact.ImageLost, Guest: a.Guest, Term: a.Term, By: pact.Party{Host: v.Host}}
+	writer := slices.IndexFunc(s.Writing, func(p pact.Party) bool { return p.Host == v.Host && !v.lives(p) })
+	switch {
+	case v.Image.Unread, writer < 0 && !s.Has(v.Host):
+		return nil
+	case writer >= 0 && v.Image.Whole:
+		c.Kind, c.By = pact.Saved, s.Writing[writer]
+	case v.Image.Unusable != "":
+		c.Reason = v.Image.Unusable
+	case writer >= 0:
+		c.Reason = "the guest's process ended before its memory was saved"
+	case !v.Image.Whole:
+		c.Reason = "the file with the saved memory is gone"
+	case v.Disk.State == "inconsistent":
+		c.Reason = "a disk or its mark is gone or damaged"
+	default:
+		return nil
+	}
+	return []pact.Command{c}
+}

@@ -1,0 +1,44 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+func TestASuspendedGuest(t *testing.T) {
+	type changes = []func(*Facts)
+	works := func(p pact.Party, m link.Memory) func(*Facts) {
+		return says(p.Host, Process{Party: p, Status: &link.Status{Memory: &m}})
+	}
+	wanted := assigned(func(a *pact.Assignment) { a.Desired = pact.DesiredRunning })
+	both, onlyB := pact.Suspension{Hosts: []string{"b", "a"}}, pact.Suspension{Hosts: []string{"b"}, Writing: []pact.Party{onA}}
+	for _, c := range []struct {
+		s             pact.Suspension
+		changes       changes
+		state, detail string
+	}{
+		{both, nil, Suspended, "its memory is saved on a and b"},
+		{both, changes{silence("a", "b")}, Suspended, "its memory is saved on a and b"},
+		{onlyB, changes{works(onA, link.Memory{Bytes: 1, Of: 4})}, Suspending, "its memory is saved on b; a has saved 25 % of its memory"},
+		{onlyB, changes{works(onA, link.Memory{NoRoom: true})}, Suspending, "a has no room"},
+		{onlyB, changes{silence("a")}, Suspended, "a does not answer, and may not have saved its memory"},
+		{pact.Suspension{Writing: []pact.Party{onA}}, changes{silence("a")}, Suspending, "a does not answer"},
+		{pact.Suspension{Lost: []pact.LostImage{{Host: "a", Reason: "cut off"}}}, nil, Stopped, "its memory is lost: its next start is a boot; a: cut off"},
+		{both, changes{wanted, silence("a"), works(onB, link.Memory{Bytes: 1, Of: 2})}, Starting, "b has read 50 % of it"},
+		{both, changes{wanted, silence("a"), notes("b", "no bridge")}, Starting, "b: no bridge"},
+		{pact.Suspension{Hosts: []string{"a"}}, changes{wanted, silence("a")}, Down, "no host with its memory answers (a)"},
+	} {
+		c.s.Term = 5
+		f := facts(append(changes{assigned(stopped), assigned(unwanted), says("a"), says("b"), assigned(func(a *pact.Assignment) { a.Suspended = c.s })}, c.changes...)...)
+		h := Judge(f)
+		if h.State != c.state || !strings.Contains(h.Detail, c.detail) {
+			t.Errorf("%+v: %s (%s), want %s (%s)", c.s, h.State, h.Detail, c.state, c.detail)
+		}
+		if alarm := h.Alarm(f.Guest); Rests(h.State) != (alarm == "") || strings.Contains(alarm, "accept-loss") {
+			t.Errorf("%+v is %s, and the alarm is %q", c.s, h.State, alarm)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/lockstep"
+	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/suspend"
+)
+
+// roomLook is how often a process looks whether there is room for an image that has found none.
+const roomLook = 500 * time.Millisecond
+
+// errUnwanted ends the writing of an image.
+var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memory was discarded")
+
+// savedMemory is what a process does with the image of a suspended guest.
+type savedMemory struct {
+	mu       sync.Mutex
+	told     *link.Memory // nil: nothing
+	unusable bool         // the image that was to be resumed is
+}
+
+func (s *savedMemory) set(m *link.Memory) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.told = m
+}
+
+func (s *savedMemory) tell(status *link.Status) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status.Memory = s.told
+}
+
+// exitCode is that of a process that would end with code.
+func (s *savedMemory) exitCode(code int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unusable && code == link.ExitFailed {
+		return link.ExitUnusable
+	}
+	return code
+}
+
+// guestDir is where this host keeps the guest, also one without disks.
+func guestDir(cfg link.ProcessConfig) string { return filepath.Dir(cfg.Journal) }
+
+// moment is what the image of a term has to fit.
+func (p *process) moment(t pact.Term, goOn func() error) (suspend.Moment, suspend.Progress, error) {
+	size := p.cfg.Spec.MemoryBytes
+	p.saved.set(&link.Memory{Of: size})
+	disks, err := p.store.Stamps(goOn)
+	return suspend.Moment{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
+		p.saved.set(&link.Memory{Bytes: bytes, Of: size})
+		return goOn()
+	}, err
+}
+
+// save writes the image of a suspended guest. While there is no room for it the process keeps the memory: it may be the only one that has it.
+func (p *process) save(t pact.Term, still lockstep.Standstill) error {
+	began, path := time.Now(), link.MemoryFile(guestDir(p.cfg), t)
+	wanted := func() error {
+		if a, _ := p.roles.Applied(); !a.Suspended.Writes(p.cfg.Party) {
+			return errUnwanted
+		}
+		return nil
+	}
+	h := suspend.Header{Stood: began.Add(still.At - fencing.Boot()), State: still.State}
+	moment, progress, err := p.moment(t, wanted)
+	h.Moment = moment
+	var bytes int64
+	for err == nil {
+		if bytes, err = suspend.WriteFile(path, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
+			break
+		}
+		p.saved.set(&link.Memory{Of: h.MemoryBytes, NoRoom: true})
+		err = awaitRoom(filepath.Dir(path), h.MemoryBytes, wanted)
+	}
+	if errors.Is(err, errUnwanted) {
+		return nil
+	}
+	detail := map[string]any{"path": path, "bytes": bytes, "seconds": time.Since(began).Seconds()}
+	if err != nil {
+		detail["error"] = err.Error()
+	}
+	p.events.Note(audit.GuestSuspend, detail)
+	return err
+}
+
+// awaitRoom waits until a directory has room for so many bytes. To try with less could fill it again and again, under other guests.
+func awaitRoom(dir string, bytes uint64, goOn func() error) error {
+	for {
+		time.Sleep(roomLook)
+		var st unix.Statfs_t
+		if err := errors.Join(goOn(), unix.Statfs(dir, &st)); err != nil || st.Bavail*uint64(st.Bsize) >= bytes {
+			return err
+		}
+	}
+}
+
+// openSaved opens the image that the process is to resume, while it still may: an earlier process has made it, as a user of its own.
+func openSaved(cfg link.ProcessConfig) (*os.File, error) {
+	if cfg.Resumes == 0 {
+		return nil, nil
+	}
+	f, err := os.OpenFile(link.MemoryFile(guestDir(cfg), cfg.Resumes), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) {
+		return nil, fmt.Errorf("%w: %w", suspend.ErrUnusable, err)
+	}
+	return f, err
+}
+
+// load reads an image into the machine and checks it, before anybody asks for the guest: a bad one must leave the other host's of use.
+func (p *process) load(ctx context.Context, f *os.File) {
+	defer f.Close()
+	var h suspend.Header
+	moment, progress, err := p.moment(p.cfg.Resumes, ctx.Err)
+	if err == nil {
+		h, err = suspend.Read(f, moment, p.machine.RAM().Bytes(), progress)
+	}
+	if err == nil {
+		err = p.machine.LoadState(h.State)
+	}
+	if err != nil {
+		p.saved.mu.Lock()
+		p.saved.unusable = errors.Is(err, suspend.ErrUnusable)
+		p.saved.mu.Unlock()
+		p.roles.Side().Step(core.Failed{Err: err.Error()})
+		return
+	}
+	p.roles.Loaded(fencing.Boot() - h.Pause(time.Now()))
+	p.saved.set(&link.Memory{Bytes: h.MemoryBytes, Of: h.MemoryBytes, Read: true})
+	p.change("")
+}

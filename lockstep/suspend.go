@@ -1,0 +1,47 @@
+package lockstep
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/lockstep/epochs"
+)
+
+// Standstill is the machine of a guest that is suspended, beside its memory and disks.
+type Standstill struct {
+	State []byte        // for Machine.LoadState; nil: the guest may still run
+	At    time.Duration // when it was taken, on the clock of Config.Now
+}
+
+// Suspend ends the guest as a power-off does: its last epoch is acknowledged and its output leaves. The Stop asks that its memory be kept, and is
+// not proposed before the machine's state has been taken.
+func (e *Engine) Suspend() {
+	e.mu.Lock()
+	defer e.unlock()
+	e.suspends = true
+	e.step(core.PoweredOff{Why: "an operator has suspended the guest", Suspend: true})
+	if e.begun && !e.over {
+		e.cfg.Machine.RequestPause() // also where the vCPUs stand still already
+	}
+}
+
+// Standstill returns what a suspended guest's machine was when it stood still.
+func (e *Engine) Standstill() Standstill {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.standstill
+}
+
+// keepStandstill is the end of a pause of a guest that is to be suspended. A lone guest has no final epoch that would hold its state. e.mu is held.
+func (e *Engine) keepStandstill(p Pause) {
+	e.standstill = Standstill{}
+	if e.epochs.Ordered() != epochs.Stand {
+		return
+	}
+	state, err := p.State()
+	if err != nil {
+		e.step(core.Faulty{Why: "the guest can't be suspended: " + err.Error()})
+		return
+	}
+	e.standstill = Standstill{State: state, At: e.cfg.Now()}
+}

@@ -1,0 +1,34 @@
+package lockstep
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pollux-ha/pollux/lockstep/core"
+)
+
+// The state of a suspended guest has all that was heard of it, with a replica and without.
+func TestSuspendKeepsTheLastState(t *testing.T) {
+	for _, protected := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBench(t, 0)
+			if protected {
+				b.protect()
+			} else {
+				b.begin()
+			}
+			b.m.send("last words")
+			b.e.Suspend()
+			b.until("ended", func() bool { return len(b.h.ended) == 1 })
+			a := b.h.now()
+			if o := <-b.h.ended; o != core.Stopped || !a.Suspended.Stands() || (len(a.Suspended.Writing) == 2) != protected {
+				t.Fatalf("protected %t: ended %v, %+v", protected, o, a)
+			}
+			if got := b.e.Standstill().State; got == nil || string(got) != b.m.state() || !slices.Equal(b.m.left(), []string{"last words"}) {
+				t.Errorf("protected %t: the state is %q, and %q has left", protected, got, b.m.left())
+			}
+			b.close()
+		})
+	}
+}

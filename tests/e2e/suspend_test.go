@@ -1,0 +1,277 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/trial/demo"
+	"github.com/pollux-ha/pollux/trial/history"
+)
+
+// sleeper is a guest that is suspended again and again, with a client that stays connected.
+type sleeper struct {
+	t     *testing.T
+	stage *demo.Stage
+	name  string
+	conn  *history.Conn
+}
+
+// order gives one through the witness, which stays on.
+func (s *sleeper) order(verb string, more ...string) (string, error) {
+	return s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", verb, s.name}, more...)...)
+}
+
+func (s *sleeper) must(says, verb string, more ...string) {
+	s.t.Helper()
+	if out, err := s.order(verb, more...); err != nil || !strings.Contains(out, says) {
+		s.t.Fatalf("%s %v does not say %q: %v\n%s", verb, more, says, err, out)
+	}
+}
+
+func (s *sleeper) refused(says, verb string, more ...string) {
+	s.t.Helper()
+	if out, err := s.order(verb, more...); err == nil || !strings.Contains(out+err.Error(), says) {
+		s.t.Fatalf("%s %v is not refused with %q: %v\n%s", verb, more, says, err, out)
+	}
+}
+
+func (s *sleeper) ask(words ...string) history.Reply {
+	s.t.Helper()
+	r, err := s.conn.Do(words...)
+	if err != nil || r.Type == history.ErrorReply {
+		s.t.Fatalf("%v: %+v, %v", words, r, err)
+	}
+	return r
+}
+
+// learn gives the guest something for its disk, and something that it has only in its memory: the name of the connection.
+func (s *sleeper) learn(word string) {
+	s.t.Helper()
+	s.ask("SET", "key", word)
+	s.ask("CLIENT", "SETNAME", word)
+}
+
+func (s *sleeper) knows(word string) {
+	s.t.Helper()
+	if name, value := s.ask("CLIENT", "GETNAME").Text, s.ask("GET", "key").Text; name != word || value != word {
+		s.t.Fatalf("the guest has %q in its memory and %q on its disk, not %q", name, value, word)
+	}
+}
+
+func (s *sleeper) await(what string, wanted func(*console.Guest) bool) *console.Guest {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
+	defer cancel()
+	g, err := s.stage.AwaitGuest(ctx, what, wanted)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return g
+}
+
+func (s *sleeper) protected() *console.Guest {
+	s.t.Helper()
+	return s.await("the guest was protected", func(g *console.Guest) bool { return g.State == "protected" })
+}
+
+func (s *sleeper) file(host, name string) string {
+	return filepath.Join(s.stage.Lab.Dir, host, "state", "guests", s.name, name)
+}
+
+// images are the files with saved memory anywhere on a host.
+func (s *sleeper) images(host string) []string {
+	all, _ := filepath.Glob(filepath.Join(s.stage.Lab.Dir, host, "state", "*", "*", "memory-*"))
+	return all
+}
+
+func (s *sleeper) noImages(hosts ...string) {
+	s.t.Helper()
+	for _, host := range hosts {
+		for end := time.Now().Add(time.Minute); len(s.images(host)) > 0; time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(end) {
+				s.t.Fatalf("%s keeps %v", host, s.images(host))
+			}
+		}
+	}
+}
+
+func (s *sleeper) power(host string, on bool) {
+	s.t.Helper()
+	s.stage.Ignore(host, !on)
+	do := s.stage.Node(host).PowerOff
+	if on {
+		do = s.stage.Node(host).Start
+	}
+	if err := do(); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// ownFileSystem moves the guest's directory on a host that is off to a file system of its own, as `cp -a` does it. What is returned gives that a size
+// with so much room.
+func (s *sleeper) ownFileSystem(host string) (room func(bytes uint64)) {
+	s.t.Helper()
+	check := func(err error) {
+		s.t.Helper()
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	dir, old := s.file(host, ""), filepath.Join(s.stage.Lab.Dir, "moved")
+	check(os.Rename(dir, old))
+	check(os.Remove(filepath.Join(old, "journal"))) // it is empty, and large
+	check(os.Mkdir(dir, 0o700))
+	check(unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1g"))
+	s.t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	check(exec.Command("cp", "-a", old+"/.", dir).Run())
+	return func(bytes uint64) {
+		var st unix.Statfs_t
+		check(unix.Statfs(dir, &st))
+		check(unix.Mount("", dir, "", unix.MS_REMOUNT, fmt.Sprint("size=", (st.Blocks-st.Bfree)*uint64(st.Bsize)+bytes)))
+	}
+}
+
+func TestSuspend(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	s := &sleeper{t: t, stage: newStage(t)}
+	g := s.protected()
+	s.name, s.conn = g.Name, connect(t, s.stage)
+	first, second := g.Primary, g.Replica
+
+	t.Log("both hosts are switched off and on, and the one that was the replica resumes the guest")
+	s.learn("one")
+	asked := time.Now()
+	before := s.ask("LEDGER.TIME").Number
+	answered := time.Now()
+	s.must("suspended, term", "suspend")
+	for _, host := range []string{first, second} {
+		if len(s.images(host)) != 1 {
+			t.Fatalf("%s has %v", host, s.images(host))
+		}
+		if info, err := os.Stat(s.images(host)[0]); err != nil || info.Mode().Perm() != 0o600 || uint64(info.Size()) > g.Spec.MemoryBytes/2 {
+			t.Errorf("the image on %s: %+v, %v", host, info, err)
+		}
+	}
+	s.refused("suspended already", "suspend")
+	s.refused("discard its memory", "set", "--memory", "96M")
+	s.refused("discard-memory", "start", "--host", second, "--accept-loss", "all", "--yes")
+	if out, err := s.stage.Node(first).Command(t.Context(), "", "disk", "import", s.file(second, "disk0.raw"), s.file(first, "disk0.raw"), "--force"); err == nil || !strings.Contains(out+err.Error(), "suspended guest") {
+		t.Fatalf("a disk is imported under the saved memory: %v\n%s", err, out)
+	}
+	s.power(first, false)
+	s.power(second, false)
+	room := s.ownFileSystem(second)
+	s.power(first, true)
+	s.power(second, true)
+	if err := s.stage.AwaitVoters(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.must("its memory is saved on a and b", "status")
+	s.must("primary "+second, "resume", "--host", second)
+	least := time.Since(answered)
+	passed := time.Duration(s.ask("LEDGER.TIME").Number-before) * time.Microsecond
+	// The guest has measured the rate of its own clock, and on a busy host not well.
+	if most := time.Since(asked); passed < least/2 || passed > 2*most {
+		t.Errorf("%v have passed for the guest, and between %v and %v for the world", passed, least, most)
+	}
+	s.knows("one")
+	s.protected()
+	s.noImages(first, second)
+
+	t.Log("the image of the host that ran the guest is damaged, and a start resumes it on the other one")
+	s.learn("two")
+	s.must("suspended, term", "suspend")
+	image := s.images(second)[0]
+	b, err := os.ReadFile(image)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b[len(b)/2] ^= 1
+	if err := os.WriteFile(image, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.must("primary "+first, "start")
+	s.knows("two")
+	s.protected()
+
+	t.Log("the primary's host dies while it writes the image, and does not come back")
+	s.learn("three")
+	ordered := make(chan error, 1)
+	go func() { _, err := s.order("suspend", "--no-wait"); ordered <- err }()
+	for end := time.Now().Add(time.Minute); len(s.images(first)) == 0; time.Sleep(100 * time.Microsecond) {
+		if time.Now().After(end) {
+			t.Fatal("no image is written")
+		}
+	}
+	s.power(first, false)
+	t.Logf("it had come to this: %v", s.images(first))
+	<-ordered // its answer may have died with the host
+	s.await("the guest was suspended", func(g *console.Guest) bool { return g.State == "suspended" })
+	s.must("primary "+second, "resume")
+	s.knows("three")
+
+	t.Log("without a replica it is suspended on its one host, if there is room, and keeps its memory when that runs out after all")
+	s.learn("four")
+	room(g.Spec.MemoryBytes / 2)
+	s.refused("make room there", "suspend")
+	s.knows("four")
+	room(2 * g.Spec.MemoryBytes)
+	pid := s.await("the guest ran alone", func(g *console.Guest) bool { return g.State == "solo" && len(g.Processes) == 1 }).Processes[0].PID
+	signal := func(sig unix.Signal) {
+		if err := s.stage.Node(second).Signal(pid, sig); err != nil {
+			t.Fatal(err)
+		}
+	}
+	signal(unix.SIGSTOP)
+	s.must("", "suspend", "--no-wait")
+	room(8 << 10)
+	signal(unix.SIGCONT)
+	s.await("the guest waited for room", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no room") })
+	room(2 * g.Spec.MemoryBytes)
+	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
+	s.must("primary "+second, "resume")
+	s.knows("four")
+
+	t.Log("somebody writes to its disk meanwhile: the memory is lost, and the guest boots only when it is told to")
+	s.must("suspended, term", "suspend")
+	disk, err := os.OpenFile(s.file(second, "disk0.raw"), os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := disk.WriteAt([]byte{0}, int64(g.Spec.Disks[0].SizeBytes)-1); err != nil || disk.Close() != nil {
+		t.Fatal(err)
+	}
+	s.refused("disk 0 was changed", "resume")
+	s.must("its memory is lost", "status")
+	s.refused("not suspended", "resume")
+	boots := func() {
+		t.Helper()
+		s.must("primary "+second, "start")
+		s.conn = connect(t, s.stage)
+		if value := s.ask("GET", "key").Text; value != "four" {
+			t.Fatalf("after a boot the guest has %q", value)
+		}
+	}
+	boots()
+
+	t.Log("its memory is discarded by order, and goes when the guest is deleted")
+	s.must("suspended, term", "suspend")
+	s.must("suspended, term", "stop")
+	s.must("stopped, term", "discard-memory", "--yes")
+	s.noImages(second)
+	boots()
+	s.must("suspended, term", "suspend")
+	s.must("deleted", "delete", "--yes")
+	s.noImages(second)
+}
