@@ -2,11 +2,10 @@ package alert
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // all members have to mean the same hours, whatever is installed there
 
+	"github.com/pollux-ha/pollux/cluster/base/schedule"
 	"github.com/pollux-ha/pollux/plain"
 )
 
@@ -18,26 +17,19 @@ type Schedule struct {
 
 // span is from one minute of a day to another one; it ends on the next day where it ends before it begins.
 type span struct {
-	days     [7]bool
+	days     schedule.Days
 	from, to int
 }
-
-const minutesADay = 24 * 60
-
-var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 const hoursForm = `give days and times like "mon-fri 08:00-18:00", "sat,sun 10:00-16:00" or "daily 22:00-06:00"`
 
 // Schedule reads the receiver's hours.
 func (r *Settings) Schedule() (Schedule, error) {
-	s := Schedule{zone: time.UTC}
-	if r.Zone != "" {
-		zone, err := time.LoadLocation(r.Zone)
-		if err != nil || r.Zone == localZone {
-			return s, fmt.Errorf("there is no time zone %q; give one like Europe/Berlin", plain.Short(r.Zone, shownMax))
-		}
-		s.zone = zone
+	zone, err := schedule.Zone(r.Zone)
+	if err != nil {
+		return Schedule{zone: time.UTC}, err
 	}
+	s := Schedule{zone: zone}
 	for _, text := range r.Hours {
 		one, err := parseSpan(text)
 		if err != nil {
@@ -53,52 +45,17 @@ func parseSpan(text string) (s span, err error) {
 	if len(fields) != 2 {
 		return s, fmt.Errorf("they have %d words in place of 2", len(fields))
 	}
-	for part := range strings.SplitSeq(fields[0], ",") {
-		if part == "daily" {
-			part = "mon-sun"
-		}
-		first, last, ranged := strings.Cut(part, "-")
-		from, to := weekday(first), weekday(last)
-		if !ranged {
-			to = from
-		}
-		if from < 0 || to < 0 {
-			return s, fmt.Errorf("%q is no day", plain.Short(part, shownMax))
-		}
-		for d := from; ; d = (d + 1) % 7 {
-			s.days[d] = true
-			if d == to {
-				break
-			}
-		}
+	if s.days, err = schedule.ParseDays(fields[0]); err != nil {
+		return s, err
 	}
 	from, to, _ := strings.Cut(fields[1], "-")
-	if s.from, err = minute(from); err == nil {
-		s.to, err = minute(to)
+	if s.from, err = schedule.ParseMinute(from); err == nil {
+		s.to, err = schedule.ParseMinute(to)
 	}
-	if err == nil && (s.from == s.to || s.from == minutesADay) {
+	if err == nil && (s.from == s.to || s.from == schedule.MinutesADay) {
 		err = fmt.Errorf("%q is no time", fields[1])
 	}
 	return s, err
-}
-
-func weekday(name string) int {
-	for i, w := range weekdays {
-		if name == w {
-			return i
-		}
-	}
-	return -1
-}
-
-func minute(text string) (int, error) {
-	h, m, _ := strings.Cut(text, ":")
-	hours, err := strconv.ParseUint(h, 10, 8)
-	minutes, err2 := strconv.ParseUint(m, 10, 8)
-	if total := int(hours*60 + minutes); err == nil && err2 == nil && len(m) == 2 && minutes < 60 && total <= minutesADay {
-		return total, nil
-	}
-	return 0, fmt.Errorf("%q is no time of a day", plain.Short(text, shownMax))
 }
 
 // Open reports whether the receiver may be disturbed at a time.
