@@ -17,6 +17,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -50,6 +51,7 @@ func crowd(guests int) view {
 			Histograms: map[string]link.Histogram{link.HistogramPause: pause, link.HistogramLatency: pause},
 		}
 		v.status.Guests = append(v.status.Guests, console.Guest{Name: name, State: "protected", Desired: pact.DesiredRunning, Processes: []console.Process{{Host: "a", Status: s}, {Host: "b", Status: s}}})
+		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}
 		v.Readiness.Guests = append(v.Readiness.Guests, readiness.Guest{Name: name, Ready: true, Percent: &percent})
 	}
 	return v
@@ -78,6 +80,10 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_state{guest="guest-0",state="protected"} 1`,
 		`pollux_guest_ready{guest="guest-1"} 1`,
 		`pollux_guest_filled_ratio{guest="guest-1"} 0.25`,
+		`pollux_guest_backup_timestamp_seconds{guest="guest-1"} 1000`,
+		`pollux_guest_backup_bytes{guest="guest-1"} 4096`,
+		`pollux_guest_backup_duration_seconds{guest="guest-1"} 2.5`,
+		`pollux_guest_backup_deadline_timestamp_seconds{guest="guest-1"} 2000`,
 		`pollux_alarms{code="guest-down",severity="act",guest="db",host=""} 2`,
 		`pollux_cluster_safe 0`,
 		`pollux_member_alive{member="w",role="witness"} 0`,

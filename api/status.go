@@ -54,6 +54,7 @@ func asGuest(p *picture.Guest) console.Guest {
 		State: h.State, Detail: h.Detail, Reasons: h.Reasons, Forced: p.Forced,
 		Spec: a.Spec, Assignment: a, Objective: p.Objective, CPU: guestCPU(a.Spec.CPU), Processes: make([]console.Process, 0, len(p.Processes)),
 	}
+	g.Backups = p.Backups
 	if a.Runs() {
 		g.Primary, g.Replica = a.Primary.Host, a.Replica.Host
 	}

@@ -21,6 +21,11 @@ var seen = map[string]string{
 		alarms.Acknowledgement: By Note
 		alarms.Alarm: Because Code Guest Host ID Manual Remedy Severity Subject Text
 		alert.Settings: Authentication CA Certificate ClientID Encryption Format From Guests Hours Kind Name Scope Security Server Severities Site Template To TokenURL User Zone
+		backupplan.Backup: Directory Host
+		backupplan.Failure: Error Host
+		backupplan.Plan: Directory Host When Zone
+		backupplan.Running: Host
+		backupplan.Status: Undeleted
 		console.Account: Session
 		console.CPU: Brand Features Kernel Level MSRList Microcode Policy Problem Vendor XCR0
 		console.CertificateTimes: Serial

@@ -46,6 +46,8 @@ const (
 	LogBreak    Kind = "log-break"  // somebody has moved, cut or replaced the log: reason, and the last line before that: through, hash
 	// `pollux qualify` has made a report: verdict, summary, machines, version, and the report's file and sha256.
 	Qualification Kind = "qualification"
+	// What a plan for backups has done: outcome, and path or error.
+	BackupPlan Kind = "backup-plan"
 )
 
 // Kinds are all of them.
@@ -53,6 +55,7 @@ func Kinds() []Kind {
 	return []Kind{
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
+		BackupPlan,
 	}
 }
 

@@ -21,6 +21,17 @@ type backups struct {
 	files []*os.File   // of it, by disk, as far as they have come; nil: none was ordered, or it was refused
 	here  int          // so many have
 	last  *link.Backup // that has begun, or was refused; nil: there is none
+	// cancel ends the last one that has begun; nil: none has. Only whoever follows orders uses it.
+	cancel context.CancelCauseFunc
+}
+
+var errBackupStopped = errors.New("the backup was stopped by order")
+
+// stop gives up the backup under way, if any.
+func (b *backups) stop() {
+	if b.cancel != nil {
+		b.cancel(errBackupStopped)
+	}
 }
 
 // take takes one more file. files are all, once the last has come, and the backup counts as begun; an error says that there will be none.
@@ -112,13 +123,14 @@ func (p *process) backUp(o link.Order, f *os.File) {
 	if files == nil {
 		return
 	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	p.backups.cancel = cancel
 	p.watchers.Go(func() {
-		ctx, cancel := context.WithCancel(context.Background())
-		defer cancel()
+		defer cancel(nil)
 		go func() {
 			select {
 			case <-p.stopped: // the guest has been stopped, or its copy is of no use any more
-				cancel()
+				cancel(nil)
 			case <-ctx.Done():
 			}
 		}()
@@ -134,6 +146,9 @@ func (p *process) backUp(o link.Order, f *os.File) {
 		err := p.store.Backup(ctx, to, func(done, all int64) {
 			p.backups.set(func(b *link.Backup) { b.Bytes, b.Of = done, all })
 		})
+		if err != nil && errors.Is(context.Cause(ctx), errBackupStopped) {
+			err = errBackupStopped
+		}
 		for _, f := range files {
 			if f != nil {
 				err = errors.Join(err, f.Close())

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
 	series "github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/store"
 )
 
 // The files of a backup come one by one. It begins with the last, whatever became of the orders before.
@@ -164,5 +166,43 @@ func TestBackupOfAPair(t *testing.T) {
 		if _, err := c.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, want) || c.Size() != disk.Size() {
 			t.Errorf("the series of %v lacks what the guest has written: %v", m.p.cfg.Party, err)
 		}
+	}
+}
+
+// A backup is stopped by order, also while nobody takes its data, and the next one is not the worse for it.
+func TestBackupIsStopped(t *testing.T) {
+	dir := t.TempDir()
+	p := &process{log: zap.NewNop(), events: &events{zap: zap.NewNop(), closed: true}}
+	var err error
+	p.store, err = store.Open(t.Context(), store.Config{
+		Guest: "g", Disks: []store.DiskConfig{{Path: filepath.Join(dir, "disk0.raw"), Size: 1 << 20}}, Journal: filepath.Join(dir, "journal"), JournalBytes: 1 << 20,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.store.Close()
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(ends[0])
+	deaf := os.NewFile(uintptr(ends[1]), "deaf")
+	file, err := os.Create(filepath.Join(dir, "backup"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop := link.Order{Kind: link.OrderBackupStop}
+	p.follow(stop, nil) // there is none
+	p.backUp(link.Order{Path: "/deaf", Files: 1, Stream: true}, deaf)
+	p.follow(stop, nil)
+	p.watchers.Wait()
+	if b := p.backups.last; !b.Done || b.Error != errBackupStopped.Error() {
+		t.Errorf("%+v", b)
+	}
+	p.follow(stop, nil) // it is over
+	p.backUp(link.Order{Path: "/next", Files: 1}, file)
+	p.watchers.Wait()
+	if b := p.backups.last; !b.Done || b.Error != "" || b.Turn != 2 {
+		t.Errorf("%+v", b)
 	}
 }

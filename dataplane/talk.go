@@ -31,7 +31,7 @@ func (p *process) hello() []link.Message {
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams}
+	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop}
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -107,7 +107,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	var err error
 	switch {
-	case o.Kind == link.OrderKill:
+	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop:
 		p.events.Note(audit.Operator, detail) // stopping never waits for the log
 	case !o.Again:
 		err = log(audit.Operator, detail)
@@ -139,6 +139,8 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderBackup:
 		p.backUp(o, file)
 		file = nil
+	case link.OrderBackupStop:
+		p.backups.stop()
 	case link.OrderKill:
 		e.Kill("by order")
 	case link.OrderBalloon:

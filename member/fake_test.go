@@ -76,6 +76,7 @@ type fake struct {
 	backups int
 	// backupFiles is how many files of it have come.
 	backupFiles int
+	held        []*os.File // those of one that stands still
 }
 
 func fakeDataPlane(path string) int {
@@ -139,7 +140,8 @@ func (f *fake) serve(c *link.Conn, address string) {
 	}
 	f.conn = c
 	f.daemons++
-	_ = c.Send(link.Message{Hello: &link.Hello{Guest: f.cfg.Guest, Party: f.cfg.Party, PID: os.Getpid(), StreamAddress: address, Follows: []string{link.OrderType, link.OrderBackup, link.BackupStreams}, ConsoleFrom: f.from}})
+	f.giveUpBackup("the daemon has ended")
+	_ = c.Send(link.Message{Hello: &link.Hello{Guest: f.cfg.Guest, Party: f.cfg.Party, PID: os.Getpid(), StreamAddress: address, Follows: []string{link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop}, ConsoleFrom: f.from}})
 	f.mu.Unlock()
 	f.status()
 	for {
@@ -279,6 +281,8 @@ func (f *fake) take(m link.Message) {
 			f.write(strings.ReplaceAll(string(m.Order.Input), "\r", "\r\n"+f.cfg.Party.Host+"$ "))
 		case m.Order.Kind == link.OrderBackup:
 			f.backUp(m)
+		case m.Order.Kind == link.OrderBackupStop:
+			f.giveUpBackup("stopped")
 		case m.Order.Kind == link.OrderLinkFault:
 			f.faults += m.Order.Kind
 		case m.Order.Kind == link.OrderAbandon:
@@ -298,12 +302,16 @@ func (f *fake) take(m link.Message) {
 
 // backUp writes into a file for a backup what makes the test know it, or fails.
 func (f *fake) backUp(m link.Message) {
-	defer m.File.Close()
 	if f.backup == nil || f.backup.Done {
 		f.backup = &link.Backup{Path: m.Order.Path, Turn: f.backups + 1}
 		f.backups++
 		f.backupFiles = 0
 	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(m.Order.Path), holdsBackups+f.cfg.Party.Host)); err == nil {
+		f.held, f.backup.Bytes, f.backup.Of = append(f.held, m.File), 1, 4
+		return
+	}
+	defer m.File.Close()
 	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.Party.Host), "", ""
 	if m.Order.Stream {
 		d := link.BackupDisk{Conn: m.File, Number: m.Order.Disk}
@@ -324,6 +332,18 @@ func (f *fake) backUp(m link.Message) {
 			f.backup.Error = "no space left on device"
 		}
 	}
+}
+
+// holdsBackups, with the name of a host, is a file beside a directory into which the backups of that host stand still.
+const holdsBackups = "hold-"
+
+// giveUpBackup ends one that stands still; mu is held.
+func (f *fake) giveUpBackup(why string) {
+	for _, file := range f.held {
+		file.Close()
+		f.backup.Done, f.backup.Error = true, why
+	}
+	f.held = nil
 }
 
 // write has the guest say something on its console.

@@ -183,9 +183,11 @@ func (a *about[T]) carryOut(v *visit, o *order[T], t T, q url.Values, dry bool, 
 		body["dry_run"] = true
 	}
 	path, method := "/api/v1"+a.api+url.PathEscape(a.name(t)), http.MethodPost
-	switch {
-	case o.method != "":
+	if o.method != "" {
 		method = o.method
+	}
+	switch {
+	case o.method != "" && o.path == "": // it is about the thing itself
 	case strings.HasPrefix(o.path, "/"):
 		path = "/api/v1" + o.path
 	case o.path != "":

@@ -169,7 +169,7 @@ func TestEveryOrderIsOffered(t *testing.T) {
 	}{{"administrator", true, true}, {"operator", true, false}, {"viewer", false, false}} {
 		site.Set("/session", invented.M{"name": "x", "role": who.role})
 		pages := ""
-		for _, g := range []string{"ehr-web", "reports", "pacs", "crashed", "waits"} {
+		for _, g := range []string{"ehr-web", "ehr-db", "reports", "pacs", "crashed", "waits"} {
 			_, page := get(t, New(site, nil), "/guests/"+g)
 			pages += page
 		}

@@ -10,6 +10,10 @@ const (
 	ObjectiveMissed = "objective-missed"  // it was without protection for too long in this month
 	ObjectiveAtRisk = "objective-at-risk" // nearly so
 
+	BackupOverdue   = "backup-overdue"   // a guest with a plan has no good backup of its last time
+	BackupFailed    = "backup-failed"    // attempts keep failing
+	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
+
 	NoMajority     = "no-majority"      // nothing can be decided
 	NoSpareVoter   = "no-spare-voter"   // after the next loss of a voter nothing can be decided
 	NoWitness      = "no-witness"       //
@@ -79,6 +83,10 @@ var kinds = map[string]kind{
 
 	ObjectiveMissed: {Careful, "a-guest-was-unprotected-for-too-long"},
 	ObjectiveAtRisk: {Careful, "a-guest-was-unprotected-for-too-long"},
+
+	BackupOverdue:   {Careful, "a-backup-is-overdue-or-fails"},
+	BackupFailed:    {Careful, "a-backup-is-overdue-or-fails"},
+	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
 
 	NoMajority:     {Act, "no-majority-of-the-voters"},
 	NoSpareVoter:   {Careful, "the-next-loss-of-a-voter-leaves-no-majority"},

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/peers/availability"
@@ -34,6 +35,7 @@ func (d *Daemon) calls() []call {
 		{"console", everyMember, d.guests.Consoles.Answer},
 		{"type", everyMember, d.guests.Consoles.AnswerType},
 		{"hold", everyMember, d.guests.Hosts.AnswerRoom},
+		{backupjobs.DirectoryCall, everyMember, d.guests.Backups.AnswerDirectory},
 		{"survey", everyMember, d.preflight.Answer},
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},

@@ -33,7 +33,10 @@ var asked = map[string]string{
 	"raft":     "host witness",
 	"barrier":  "host witness",
 
-	"chronicle":    "host witness", // how it saw guests
+	"chronicle": "host witness", // how it saw guests
+
+	"backup-directory": "host witness", // whether it can have backups there
+
 	"guest-events": "host witness", // what its event log has of a guest
 }
 

@@ -313,6 +313,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 			Host: d.name, Log: d.log, Events: d.audit, Node: d.node, Keepers: d.keepers, Reports: d.reports, Evacuation: d.evacuation, Quarantine: d.quarantine,
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
+		d.tasks.Begin(func() { d.guests.Backups.Run(d.ctx) })
 		d.tasks.Begin(d.guests.Trials.Watch)
 		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
 	}

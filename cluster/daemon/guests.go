@@ -3,6 +3,7 @@ package daemon
 import (
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
@@ -17,6 +18,7 @@ type Guests struct {
 	Places     *guests.Places     // gives them other hosts
 	Agents     *agents.Agents     // asks the agents in them
 	Consoles   *consoles.Consoles // reads what they have written to their consoles
+	Backups    *backupjobs.Jobs   // carries out their plans for backups
 	Faults     *trials.Faults     // has faults happen to them
 	Trials     *trials.Trials     // keeps those that are made to be taken over
 	Hosts      *hosting.Hosts     // knows which hosts can have them
@@ -27,7 +29,11 @@ type Guests struct {
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = processors.New(d.name, d.cpu, d.node)
-	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Backups = backupjobs.New(backupjobs.Parts{
+		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
+		Operators: d.operators, Records: d.records, Events: d.audit,
+	})
+	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine,

@@ -72,6 +72,7 @@ func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
 	objectives := coverage.Objectives(d.node.Documents(coverage.ObjectiveKind))
 	for _, a := range guests {
 		g := told.Guest(*a, judge(*a))
+		g.KnowBackups(d.guests.Backups.State(a), time.Now())
 		if o, has := objectives[a.Guest]; has {
 			g.Objective = &o
 		}
@@ -87,6 +88,7 @@ func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]HostInfo) pict
 	if _, exists := d.node.Guest(a.Guest); !exists {
 		return g
 	}
+	g.KnowBackups(d.guests.Backups.State(&a), time.Now())
 	if o, has := coverage.Objectives([]board.Document{d.node.Document(coverage.ObjectiveKind, a.Guest)})[a.Guest]; has {
 		g.Objective = &o
 	}

@@ -3,13 +3,11 @@ package guests
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
-	"github.com/pollux-ha/pollux/cluster/base/names"
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
 
@@ -23,17 +21,13 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	if !a.Runs() {
 		return "", fmt.Errorf("%w: the guest is stopped: copy its disks on %s with `pollux disk export`", refusal.ErrRefused, a.CurrentDisk.Host)
 	}
-	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
-		return "", fmt.Errorf("%w: %s is no clean absolute path of a directory on the host that makes the backup", refusal.ErrRefused, plain.Shell(dir))
+	if err := backupplan.CheckDirectory(dir); err != nil {
+		return "", fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	if !a.Spec.KeepsState() {
 		return "", fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
 	}
-	copies := []string{a.Primary.Host}
-	if a.Mode == pact.Protected {
-		copies = []string{a.Replica.Host, a.Primary.Host}
-	}
-	for _, h := range copies {
+	for _, h := range backupplan.Sources(&a) {
 		if host == "" || host == h {
 			return h, nil
 		}
@@ -56,4 +50,10 @@ func (c *Control) Backup(ctx context.Context, name, dir string, series bool, hos
 		return "", err
 	}
 	return host, c.p.give(ctx, host, orders.Order{Kind: kind, Guest: name, Path: dir, Operator: operator})
+}
+
+// StopBackup has a host give up the backup of a guest that it makes. It does not wait for that.
+func (c *Control) StopBackup(ctx context.Context, name, host, operator string) error {
+	c.p.Log.RecordAnyway(ctx, operator, name, link.OrderBackupStop, map[string]any{"host": host})
+	return c.p.give(ctx, host, orders.Order{Kind: link.OrderBackupStop, Guest: name, Operator: operator})
 }

@@ -4,6 +4,9 @@ package link
 // the directory of all, Disk the disk's number, and Files how many are to come.
 const OrderBackup = "backup"
 
+// OrderBackupStop has the process give up the backup that it makes, if any.
+const OrderBackupStop = "backup-stop"
+
 // Backup is a guest's disks in files of the host of one of its copies.
 type Backup struct {
 	Path  string `json:"path"` // their directory

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
@@ -21,6 +22,7 @@ type Guest struct {
 	Unfit     map[string]string // why hosts of it can't run it
 	Forced    string            // why it was stopped by force the last time, until it starts again
 	OldCopies []OldCopy
+	Backups   *backupplan.Status  // nil: it has neither a plan nor a backup
 	Objective *coverage.Objective // nil: it has none
 }
 
@@ -73,6 +75,20 @@ func (t *Told) Guest(a pact.Assignment, h health.Health) Guest {
 		g.Forced = t.hosts[a.Primary.Host].Forced[a.Guest]
 	}
 	return g
+}
+
+// KnowBackups puts together what the cluster knows of the guest's backups, and what its processes say of one under way.
+func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
+	var copying *backupplan.Running
+	for _, p := range g.Processes {
+		if p.Status == nil || p.Status.Backup == nil || p.Status.Backup.Done {
+			continue
+		}
+		if b := p.Status.Backup; copying == nil || s.Claim != nil && s.Claim.Host == p.Host { // one may have been ordered on the other host, too
+			copying = &backupplan.Running{Host: p.Host, Bytes: b.Bytes, Of: b.Of}
+		}
+	}
+	g.Backups = s.Status(now, copying)
 }
 
 // filling is how far the guest's replica is, as its primary tells; nil: none is being filled.

@@ -15,7 +15,7 @@ var habits = map[string]map[string]string{
 		"list": "guest list", "ls": "guest list", "guests": "guest list", "vms": "guest list", "console": "guest console", "create": "guest create", "import": "guest import",
 		"start": "guest start", "stop": "guest stop", "shutdown": "guest stop", "reboot": "guest reset", "reset": "guest reset", "delete": "guest delete",
 		"migrate": "guest switchover", "move": "guest switchover", "failover": "guest switchover", "switchover": "guest switchover", "protect": "guest protect",
-		"backup": "guest backup", "snapshot": "guest backup", "maintenance": "host maintenance on", "alarms": "alarm list", "alerts": "alert list", "users": "user list",
+		"backups": "backup list", "snapshot": "guest backup", "maintenance": "host maintenance on", "alarms": "alarm list", "alerts": "alert list", "users": "user list",
 		"node": "status", "nodes": "status", "hosts": "status", "members": "status", "cluster": "status", "health": "status", "readiness": "status", "log": "events", "logs": "events",
 	},
 	"pollux guest": {
@@ -23,7 +23,9 @@ var habits = map[string]map[string]string{
 		"shutdown": "guest stop", "poweroff": "guest stop", "halt": "guest stop", "reboot": "guest reset", "restart": "guest reset", "snapshot": "guest backup",
 		"remove": "guest delete", "rm": "guest delete", "destroy": "guest delete", "undefine": "guest delete", "resize": "guest set", "events": "events", "why": "why",
 	},
-	"pollux vm": {"list": "guest list", "ls": "guest list", "create": "guest create", "start": "guest start", "stop": "guest stop", "migrate": "guest switchover"},
+	"pollux backup":      {"ls": "backup list", "status": "backup list", "create": "guest backup", "run": "backup plan run", "now": "backup plan run", "cancel": "backup stop"},
+	"pollux backup plan": {"list": "backup list", "ls": "backup list", "show": "backup list", "add": "backup plan set", "create": "backup plan set", "delete": "backup plan remove"},
+	"pollux vm":          {"list": "guest list", "ls": "guest list", "create": "guest create", "start": "guest start", "stop": "guest stop", "migrate": "guest switchover"},
 	"pollux host": {
 		"list": "status", "ls": "status", "status": "host show", "add": "token", "remove": "member remove",
 		"reboot": "host maintenance on", "shutdown": "host maintenance on", "poweroff": "host maintenance on", "evacuate": "host maintenance on", "drain": "host maintenance on",

@@ -57,6 +57,11 @@ var commandLines = map[string]string{
 	"fence status":          "",
 	"fence test":            "ehr",
 	"guest agent":           "ehr info",
+	"backup list":           "",
+	"backup plan remove":    "ehr",
+	"backup plan run":       "ehr --dry-run",
+	"backup plan set":       "ehr --to /srv --when SCHEDULE --zone UTC",
+	"backup stop":           "ehr",
 	"guest backup":          "ehr /srv --dry-run",
 	"guest balloon":         "ehr 64M",
 	"guest cdrom":           "ehr --eject",
@@ -150,6 +155,9 @@ func TestAnswersStayTexts(t *testing.T) {
 			}
 			for round := range rounds {
 				args := append(strings.Fields(path), strings.Fields(line)...)
+				if i := slices.Index(args, "SCHEDULE"); i >= 0 {
+					args[i] = "every 6h" // which is two words
+				}
 				if len(formats) > 1 {
 					args = append(args, "-o", format)
 				}

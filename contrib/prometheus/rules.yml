@@ -43,3 +43,13 @@ groups:
         annotations:
           summary: "Pollux: guest {{ $labels.guest }} stands still for {{ $value | humanizeDuration }} at a time"
           description: "Its host has too little processor time, or the guest writes more memory than its pair is made for."
+
+      # Pollux has an alarm of its own where a plan is overdue. This one is also for guests that a timer or a backup program backs up.
+      - alert: PolluxBackupOld
+        expr: |
+          time() - max by (cluster, guest) (pollux_guest_backup_timestamp_seconds) > 8 * 86400
+          unless max by (cluster, guest) (pollux_guest_backup_deadline_timestamp_seconds) > time()
+        labels: {severity: warning}
+        annotations:
+          summary: "Pollux: the last good backup of guest {{ $labels.guest }} is more than 8 days old"
+          description: "Run `pollux backup list` on a member."

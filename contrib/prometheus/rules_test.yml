@@ -69,3 +69,19 @@ tests:
             exp_annotations:
               summary: "Pollux: guest slow stands still for 49.72ms at a time"
               description: "Its host has too little processor time, or the guest writes more memory than its pair is made for."
+
+  - name: backups that are old, new, and as old as their plan allows
+    interval: 1m
+    input_series:
+      - {series: 'pollux_guest_backup_timestamp_seconds{guest="old"}', values: '-700000+0x10'}
+      - {series: 'pollux_guest_backup_timestamp_seconds{guest="new"}', values: '-600000+0x10'}
+      - {series: 'pollux_guest_backup_timestamp_seconds{guest="monthly"}', values: '-700000+0x10'}
+      - {series: 'pollux_guest_backup_deadline_timestamp_seconds{guest="monthly"}', values: '900000+0x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PolluxBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, guest: old}
+            exp_annotations:
+              summary: "Pollux: the last good backup of guest old is more than 8 days old"
+              description: "Run `pollux backup list` on a member."

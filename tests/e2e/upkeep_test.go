@@ -68,6 +68,15 @@ func TestUpkeep(t *testing.T) {
 		t.Errorf("the check says\n%s", out)
 	}
 
+	// A plan that keeps one backup, beside those that were made by hand.
+	run("backup", "plan", "set", g.Name, "--to", dir, "--when", "every 366d", "--zone", "UTC", "--keep", "1", "--full-every", "1", "--check")
+	run("backup", "plan", "run", g.Name)
+	run("backup", "plan", "run", g.Name)
+	if out := run("backup", "list"); !strings.Contains(out, filepath.Join(dir, g.Name+".0002.")) {
+		t.Errorf("the list says\n%s", out)
+	}
+	run("backup", "plan", "remove", g.Name)
+
 	run("guest", "stop", g.Name, "--force", "--yes") // it has no power button
 	run("guest", "set", g.Name, "--memory", "96M", "--add-disk", "size=16M", "--add-net", "bridge="+bridge)
 	if now, err = stage.Fresh(t.Context()); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -27,6 +28,7 @@ type Parts struct {
 	Role       pki.Role // the daemon's own
 	Node       *consensus.Node
 	Keepers    *keeper.Host
+	Backups    *backupjobs.Jobs
 	Peers      *peers.Client
 	Log        *operators.Log
 	Signatures *operators.Signatures
@@ -118,7 +120,9 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 	case link.OrderReset, link.OrderDump, link.OrderRelease:
 		return k.TellPrimary(ctx, link.Order{Kind: o.Kind, Path: o.Path})
 	case link.OrderBackup, BackupSeries:
-		return k.Backup(ctx, o.Path, o.Kind == BackupSeries)
+		return d.p.Backups.ByHand(ctx, o.Guest, o.Path, o.Kind == BackupSeries)
+	case link.OrderBackupStop:
+		return d.p.Backups.StopHere(ctx, o.Guest)
 	case link.OrderDamage, link.OrderDiskFault, link.OrderLinkFault:
 		if o.Damage == nil && o.DiskFault == nil && o.LinkFault == nil {
 			return refusal.NoOrder(o.Kind)

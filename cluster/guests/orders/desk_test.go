@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -49,6 +50,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		Config: cfg, Role: pki.RoleHost, Node: node, Keepers: keeper.New(keeper.Parts{Config: cfg, Log: log, Tasks: group, Records: noted}),
 		Log: operators.NewLog("a", events, noted, log), Signatures: operators.NewSignatures("a", node.SignedBy, noted, log),
 	}
+	p.Backups = backupjobs.New(backupjobs.Parts{Config: cfg, Node: node, Keepers: p.Keepers})
 	desk := New(p)
 	give := func(d *Desk, o Order) error {
 		body, err := json.Marshal(o)

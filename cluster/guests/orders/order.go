@@ -67,6 +67,7 @@ var rules = map[string]rule{
 	link.OrderDump:         {forAdministrators, true},
 	link.OrderBackup:       {forAdministrators, true},
 	BackupSeries:           {forAdministrators, true},
+	link.OrderBackupStop:   {forOperators, false},
 	link.OrderRelease:      {forAdministrators, false},
 	link.OrderDamage:       {forAdministrators, true},
 	link.OrderDiskFault:    {forAdministrators, true},

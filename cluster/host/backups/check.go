@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Checked is what a check has found out about an image.
@@ -60,11 +62,7 @@ func Check(ctx context.Context, path string, tell func(done, total int64)) ([]Ch
 		for _, f := range files {
 			c.expect(f.name)
 		}
-		slices.SortFunc(files, func(a, b found) int { return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.number, b.number)) })
-		for _, f := range files {
-			c.image(f.name)
-		}
-		c.together(files)
+		c.all(files)
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -90,6 +88,17 @@ type check struct {
 
 	tell        func(done, total int64)
 	done, total int64
+	// skipsData has it read only what says which images a backup consists of.
+	skipsData bool
+}
+
+// all reads the images of a directory.
+func (c *check) all(files []found) {
+	slices.SortFunc(files, func(a, b found) int { return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.number, b.number)) })
+	for _, f := range files {
+		c.image(f.name)
+	}
+	c.together(files)
 }
 
 // expect counts what will be read of an image.
@@ -118,19 +127,27 @@ func (c *check) image(name string) *checkedImage {
 		r.head = i.head
 		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.before
 		r.depth, err = c.base(i)
-		if own := i.verify(c.ctx, func(n int64) {
-			r.ReadBytes += uint64(n)
-			c.done += n
-			c.tell(c.done, max(c.done, c.total))
-		}); own != nil {
-			err = own
-		}
+		err = cmp.Or(c.data(i, r), err)
 	}
 	if err != nil {
 		r.Error = strings.TrimPrefix(err.Error(), name+": ")
 	}
 	c.order = append(c.order, name)
 	return r
+}
+
+// data compares what an image has of its disk with the sums.
+func (c *check) data(i *image, r *checkedImage) error {
+	if c.skipsData {
+		return nil
+	}
+	// What was written a moment ago would come from this machine's memory, whatever has arrived on the medium.
+	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED)
+	return i.verify(c.ctx, func(n int64) {
+		r.ReadBytes += uint64(n)
+		c.done += n
+		c.tell(c.done, max(c.done, c.total))
+	})
 }
 
 // base says of how many images a backup consists, and what is wrong with the one before.

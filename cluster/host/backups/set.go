@@ -33,6 +33,7 @@ type disk struct {
 	writer *writer
 	why    string // the image is a full copy though there are others
 	whole  bool   // nobody writes to it any more
+	bytes  int64  // of the image, once it is whole
 }
 
 // Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
@@ -215,7 +216,11 @@ func (s *Set) Finish(number int) (note string, err error) {
 	if err := d.wrap(d.writer.finish(time.Now(), disks)); err != nil {
 		return "", err
 	}
-	d.whole = true
+	info, err := d.file.Stat()
+	if err != nil {
+		return "", d.wrap(err)
+	}
+	d.whole, d.bytes = true, info.Size()
 	if s.left--; s.left > 0 {
 		return "", nil
 	}
@@ -243,16 +248,32 @@ func (s *Set) name() (string, error) {
 			_ = flock(d.file, unix.LOCK_UN)
 		}
 	}
-	dir, err := s.dir.Open(".")
-	if err == nil {
-		if err = errors.Join(dir.Sync(), dir.Close()); errors.Is(err, unix.EINVAL) {
-			err = nil // the file system has nothing to make durable there
-		}
-	}
-	if err != nil {
+	if err := syncDir(s.dir, "."); err != nil {
 		return "", fmt.Errorf("make the names of the backup durable: %w", err)
 	}
 	return strings.Join(notes, "\n"), nil
+}
+
+// syncDir makes the names in a directory durable.
+func syncDir(root *os.Root, name string) error {
+	dir, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(dir.Sync(), dir.Close()); errors.Is(err, unix.EINVAL) {
+		return nil // the file system has nothing to make durable there
+	}
+	return err
+}
+
+// Made is the number of a backup that is whole, and the size of its images.
+func (s *Set) Made() (number int, bytes int64) {
+	for _, d := range s.disks {
+		if d != nil {
+			bytes += d.bytes
+		}
+	}
+	return s.number, bytes
 }
 
 // rename gives a file a name that none has. Where there are no locks, another host may have made a backup meanwhile.

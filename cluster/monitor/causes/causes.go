@@ -42,6 +42,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 		all = append(all, alone(&g.Assignment)...)
 		all = append(all, unfit(g)...)
 		all = append(all, disks(g)...)
+		all = append(all, backups(g)...)
 		all = append(all, behaviour(g)...)
 		for _, a := range cards(g, f.Hosts) {
 			a.Because = explain.alarm(&a)

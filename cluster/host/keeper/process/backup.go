@@ -20,16 +20,19 @@ var ErrNoBackup = errors.New("the guest's process is of an earlier version, whic
 type backup struct {
 	path  string
 	files map[string]fs.FileInfo
+	job   *BackupJob
 	after int // the turn of the process's last backup before this one
 }
 
 // Backup has the process copy its disks into new files in a directory. names are theirs, by disk; "": that one is left out.
-func (p *Process) Backup(dir string, names []string, targets hostfile.Targets) error {
+func (p *Process) Backup(dir string, names []string, targets hostfile.Targets) (*BackupJob, error) {
 	if !p.Follows(link.OrderBackup) {
-		return ErrNoBackup
+		return nil, ErrNoBackup
 	}
 	files := make(map[string]fs.FileInfo)
-	return p.orderBackup(dir, files, func() (orders []link.Message, err error) {
+	job := p.newBackupJob(dir)
+	job.files = files
+	return job, p.orderBackup(job, func() (orders []link.Message, err error) {
 		for i, name := range names {
 			if name == "" {
 				continue
@@ -46,9 +49,10 @@ func (p *Process) Backup(dir string, names []string, targets hostfile.Targets) e
 	})
 }
 
-// orderBackup gives the process the orders that prepare makes, one for each disk, with its file. Until the backup is whole the files of the given list
+// orderBackup gives the process the orders that prepare makes, one for each disk, with its file. Until the backup is whole the files of the job
 // are removed if there is none. Orders that come with an error have their files closed, too.
-func (p *Process) orderBackup(dir string, files map[string]fs.FileInfo, prepare func() ([]link.Message, error)) (err error) {
+func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, error)) (err error) {
+	dir, files := job.Dir, job.files
 	p.mu.Lock()
 	var last link.Backup
 	if p.status != nil && p.status.Backup != nil {
@@ -86,7 +90,7 @@ func (p *Process) orderBackup(dir string, files map[string]fs.FileInfo, prepare 
 	if p.hasEnded() { // which removes the files that it knows of
 		return errEnded
 	}
-	p.backup.files = files
+	p.backup.files, p.backup.job = files, job
 	if p.status != nil { // whoever looks now is not told how the last one has ended
 		s := *p.status
 		s.Backup = &link.Backup{Path: dir}
@@ -112,6 +116,7 @@ func (p *Process) backedUp(b *link.Backup) *link.Backup {
 		return b
 	}
 	p.backup = backup{}
+	now.job.finish(b.Error)
 	if b.Error != "" {
 		go p.removeBackup(now.files)
 	}
@@ -122,6 +127,7 @@ func (p *Process) backedUp(b *link.Backup) *link.Backup {
 func (p *Process) giveUpBackup() {
 	p.mu.Lock()
 	files := p.backup.files
+	p.backup.job.finish(backupCutOff)
 	p.backup = backup{}
 	p.mu.Unlock()
 	p.removeBackup(files)

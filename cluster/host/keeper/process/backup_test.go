@@ -33,7 +33,10 @@ func filesOfABackup(t *testing.T) {
 		}
 		return all
 	}
-	order := func() error { return p.Backup(dir, names, hostfile.Targets{}) }
+	order := func() error {
+		_, err := p.Backup(dir, names, hostfile.Targets{})
+		return err
+	}
 	if err := order(); !errors.Is(err, ErrNoBackup) {
 		t.Errorf("a process of an earlier version: %v", err)
 	}

@@ -18,11 +18,12 @@ var ErrNoSeries = errors.New("the guest's process is of an earlier version, whic
 
 // BackupSeries has the process tell what its disks hold, and writes the next backup of a series in a directory. names are those of the disks' series; "":
 // that disk is left out.
-func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targets) error {
+func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targets) (*BackupJob, error) {
 	if !p.Follows(link.BackupStreams) {
-		return ErrNoSeries
+		return nil, ErrNoSeries
 	}
-	return p.orderBackup(dir, nil, func() ([]link.Message, error) {
+	job := p.newBackupJob(dir)
+	return job, p.orderBackup(job, func() ([]link.Message, error) {
 		root, err := targets.OpenDir(dir)
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
@@ -36,7 +37,9 @@ func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targ
 			set.Close()
 			return orders, err
 		}
+		job.set, job.written = set, make(chan struct{})
 		go func() {
+			defer close(job.written)
 			if err := backups.Receive(set, mine); err != nil {
 				p.log.Warn("no backup", zap.String("path", dir), zap.Error(err))
 			}

@@ -14,6 +14,14 @@ func guest(name, state, primary, replica string) M {
 	}}
 }
 
+func backups(guest string) M {
+	return M{
+		"plan": M{"directory": "/backup/pollux", "when": "daily 02:00", "zone": "Europe/Berlin", "keep": 30, "full_every": 7, "check": true, "overdue_after_seconds": 6 * 3600},
+		"last": M{"at": Began.Add(-24 * time.Hour), "host": "a", "directory": "/backup/pollux/" + guest + ".0012.2026-11-29", "number": 4, "bytes": 3 << 30, "checked": true},
+		"next": Began.Add(23 * time.Hour),
+	}
+}
+
 func reason(code, host, text, remedy string) M {
 	return M{"code": code, "host": host, "text": text, "remedy": remedy}
 }
@@ -60,6 +68,9 @@ func Many(n int) *Site {
 	}
 	// One guest is new, and of another one members disagree.
 	months[0]["since"], months[0]["protected_seconds"] = Began.Add(-time.Hour), 3600
+	// Two have a plan for backups, and one of them is being backed up.
+	guests[0]["backups"], guests[1]["backups"] = backups(names[0]), backups(names[1])
+	guests[0]["backups"].(M)["running"] = M{"host": "a", "planned": true, "bytes": 500 << 30, "of": 2000 << 30}
 	months[1]["disputed_seconds"], months[1]["disputes"] = 37, []M{{"state": "unprotected", "members": []string{"w"}, "others": []string{"a", "b"}, "seconds": 37}}
 	return New().
 		Set("/members/a/survey", survey("a", 28, 1500)).Set("/members/b/survey", survey("b", 41, 2400, "imaging")).

@@ -1,0 +1,196 @@
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// attempt is one of this host to make a planned backup.
+type attempt struct {
+	*Jobs
+	guest  pact.Assignment
+	plan   backupplan.Plan // as it was at the beginning
+	day    string
+	claim  backupplan.Claim
+	cancel context.CancelCauseFunc
+}
+
+// begin claims a backup and begins it. Guests that share a directory take turns: all at once would be no quicker, and would burden their disks.
+func (j *Jobs) begin(ctx context.Context, d due) {
+	now := time.Now().UTC()
+	t := &attempt{Jobs: j, guest: d.guest, plan: d.state.Plan.Plan, day: d.state.Day(now)}
+	if j.writesTo(t.plan.Directory) {
+		return
+	}
+	t.claim = d.state.Begin(j.p.Config.Name, now)
+	if !j.post(ctx, d.record, d.state.Record) {
+		return
+	}
+	work, cancel := context.WithCancelCause(ctx)
+	t.cancel = cancel
+	j.mu.Lock()
+	j.planned[d.guest.Guest] = t
+	j.mu.Unlock()
+	j.p.Tasks.Begin(func() {
+		t.run(ctx, work)
+		cancel(nil)
+		j.mu.Lock()
+		delete(j.planned, d.guest.Guest)
+		j.mu.Unlock()
+	})
+}
+
+func (j *Jobs) writesTo(dir string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, t := range j.planned {
+		if t.plan.Directory == dir {
+			return true
+		}
+	}
+	return false
+}
+
+// run makes the backup while work lasts, and tells the cluster what has come of it while the daemon does.
+func (t *attempt) run(ctx, work context.Context) {
+	name := t.guest.Guest
+	t.note(name, "begun", map[string]any{"path": t.plan.Directory})
+	b, failure := t.make(work)
+	if ctx.Err() != nil {
+		return // the claim stays, and whoever finds it knows that the backup broke off
+	}
+	if failure != nil && work.Err() != nil {
+		failure = context.Cause(work)
+	}
+	switch {
+	case failure == nil:
+		t.note(name, "whole", map[string]any{"path": b.Directory, "number": b.Number, "bytes": b.Bytes, "seconds": b.Seconds, "checked": b.Checked})
+	case errors.Is(failure, errStopped):
+		t.note(name, "stopped", map[string]any{})
+	default:
+		t.note(name, "failed", map[string]any{"host": t.claim.Host, "error": failure.Error()})
+	}
+	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
+		switch {
+		case failure == nil && s.Last != nil && s.Last.At.Equal(b.At): // an answer of the cluster was lost
+		case !s.Holds(t.claim):
+			return errClaimLost
+		case failure == nil:
+			s.Succeed(b)
+		case errors.Is(failure, errStopped):
+			s.Stop()
+		default:
+			s.Fail(failure.Error(), time.Now().UTC())
+		}
+		return nil
+	})
+	if err == nil && failure == nil {
+		undeleted := t.prune(ctx)
+		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
+	}
+	if err != nil {
+		t.p.Log.Info("the cluster has not heard how a planned backup has ended", zap.String("guest", name), zap.Error(err))
+	}
+}
+
+// make copies the guest's disks into the folder whose turn it is, and reads them back if the plan says so.
+func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
+	folder, err := inFolders(ctx, t, func(f backups.Folders) (string, error) {
+		all, err := f.List(ctx)
+		if err != nil {
+			return "", err
+		}
+		if t.plan.Continues(series(all)) {
+			return all[len(all)-1].Name, nil
+		}
+		return f.Add(all, t.day)
+	})
+	if err != nil {
+		return b, fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
+	}
+	job, err := t.p.Keepers.Keeper(t.guest.Guest).Backup(ctx, filepath.Join(t.plan.Directory, folder), true)
+	if err != nil {
+		return b, err
+	}
+	if b, err = t.await(ctx, job); err != nil {
+		return b, errors.Join(err, job.Stop())
+	}
+	b.Planned, b.Checked = true, t.plan.Check
+	if !t.plan.Check {
+		return b, nil
+	}
+	err = t.update(ctx, &t.guest, func(s *backupplan.State) error {
+		if !s.Holds(t.claim) {
+			return errClaimLost
+		}
+		s.Claim = &backupplan.Claim{Host: t.claim.Host, Began: t.claim.Began, Checking: true}
+		return nil
+	})
+	if err == nil {
+		_, err = inFolders(ctx, t, func(f backups.Folders) (any, error) { return nil, f.Verify(ctx, folder) })
+	}
+	if err != nil {
+		return b, fmt.Errorf("read %s back: %w", b.Directory, err)
+	}
+	return b, nil
+}
+
+// prune deletes the series that the plan does not keep. The plan counts as it is now: somebody may want to keep more than hours ago.
+func (t *attempt) prune(ctx context.Context) error {
+	plan := t.State(&t.guest).Plan
+	if plan == nil || plan.Directory != t.plan.Directory {
+		return nil
+	}
+	_, err := inFolders(ctx, t, func(f backups.Folders) (any, error) {
+		all, err := f.List(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var errs error
+		for _, old := range all[:plan.Expired(series(all))] {
+			// Where the event log can't be written, nobody could tell later why backups are gone.
+			detail := map[string]any{"outcome": "deleting", "path": filepath.Join(plan.Directory, old.Name), "backups": old.Backups}
+			if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
+				return nil, err
+			}
+			errs = errors.Join(errs, f.Remove(old.Name))
+		}
+		return nil, errs
+	})
+	if err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("delete old backups in %s on %s: %w", plan.Directory, t.claim.Host, err)
+		t.note(t.guest.Guest, "undeleted", map[string]any{"error": err.Error()})
+	}
+	return err
+}
+
+// inFolders does something with the guest's folders in the plan's directory. That is never made: where a file server is not mounted it is missing, and
+// the backups must not fill the host's own disk.
+func inFolders[T any](ctx context.Context, t *attempt, do func(backups.Folders) (T, error)) (T, error) {
+	return unlessHung(ctx, func() (none T, err error) {
+		dir, err := t.p.Config.DumpTargets().OpenDir(t.plan.Directory)
+		if err != nil {
+			return none, err
+		}
+		defer dir.Close()
+		return do(backups.Folders{Dir: dir, Owner: backups.Owner{Cluster: t.p.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
+	})
+}
+
+func series(folders []backups.Folder) []backupplan.Series {
+	all := make([]backupplan.Series, len(folders))
+	for i, f := range folders {
+		all[i] = backupplan.Series{Backups: f.Backups, Damaged: f.Damaged}
+	}
+	return all
+}

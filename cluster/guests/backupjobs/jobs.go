@@ -1,0 +1,266 @@
+// Package backupjobs carries out the plans for backups, and has all members know of each good backup. What is due, and for which host, is decided in
+// package backupplan.
+//
+// Invariants. A planned backup begins after the cluster has taken this host's claim, and is given up when the claim is gone. Old backups are deleted
+// only after the cluster knows of a new good one. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
+// end.
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/peers"
+)
+
+const (
+	// lookEvery is how often a host looks at the plans, and tries again to change a record.
+	lookEvery = 500 * time.Millisecond
+	// postTime limits the wait for the cluster where nothing is lost by giving up.
+	postTime = 10 * time.Second
+)
+
+// Parts are what Jobs get from their daemon.
+type Parts struct {
+	Config    *config.Config
+	Cluster   string // its identity
+	Log       *zap.Logger
+	Tasks     *tasks.Group
+	Node      *consensus.Node
+	Gossip    *gossip.List
+	Peers     *peers.Client
+	Keepers   *keeper.Host
+	Operators *operators.Log
+	Records   *records.Recorder
+	Events    *audit.Log // for what has to be logged before it is done
+}
+
+// Jobs are the backups of a member.
+type Jobs struct {
+	p     Parts
+	began time.Time
+
+	mu      sync.Mutex
+	planned map[string]*attempt // by guest
+	byHand  map[string]int      // how many of a guest are waited for
+}
+
+// New makes Jobs.
+func New(p Parts) *Jobs {
+	return &Jobs{p: p, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
+}
+
+// State is what the cluster knows of the backups of a guest.
+func (j *Jobs) State(a *pact.Assignment) backupplan.State {
+	s, _ := j.read(a)
+	return s
+}
+
+func (j *Jobs) read(a *pact.Assignment) (s backupplan.State, record board.Document) {
+	record = j.p.Node.Document(backupplan.RecordKind, a.Guest)
+	return backupplan.Read(a, j.p.Node.Document(backupplan.PlanKind, a.Guest), record), record
+}
+
+// update changes the record of a guest. It tries until that is done or ctx ends, so change may be called again: it has to leave a record as it is
+// that has the change already.
+func (j *Jobs) update(ctx context.Context, a *pact.Assignment, change func(*backupplan.State) error) error {
+	for {
+		if now, exists := j.p.Node.Guest(a.Guest); !exists || now.Created != a.Created {
+			return refusal.ErrNoGuest
+		}
+		s, document := j.read(a)
+		before := s.Record
+		if err := change(&s); err != nil || reflect.DeepEqual(before, s.Record) {
+			return err
+		}
+		if err := j.p.Node.Post(ctx, document, s.Record, ""); err == nil || !throttle.Sleep(ctx, lookEvery) {
+			return err
+		}
+	}
+}
+
+// Run carries out the plans on a host, until ctx ends.
+func (j *Jobs) Run(ctx context.Context) {
+	for throttle.Sleep(ctx, lookEvery) {
+		if j.p.Node.Current() {
+			j.look(ctx)
+		}
+	}
+}
+
+// due is a guest that this host is to back up.
+type due struct {
+	guest  pact.Assignment
+	state  backupplan.State
+	record board.Document
+}
+
+func (j *Jobs) look(ctx context.Context) {
+	var all []due
+	now := time.Now()
+	for _, name := range j.guests() {
+		a, exists := j.p.Node.Guest(name)
+		if !exists {
+			continue
+		}
+		// Before the record is read: an attempt that ends in between must not look like one that broke off.
+		j.mu.Lock()
+		mine := j.planned[name]
+		f := backupplan.Facts{Self: j.p.Config.Name, Now: now, Working: mine != nil || j.byHand[name] > 0}
+		j.mu.Unlock()
+		s, record := j.read(&a)
+		if mine != nil && !s.Holds(mine.claim) {
+			mine.cancel(errClaimLost)
+		}
+		f.Sources = slices.DeleteFunc(backupplan.Sources(&a), func(host string) bool { return !j.alive(host) })
+		f.ClaimLost = s.Claim != nil && j.gone(s.Claim.Host)
+		switch s.Decide(f) {
+		case backupplan.Begin:
+			all = append(all, due{a, s, record})
+		case backupplan.BrokeOff:
+			host, why := s.Claim.Host, "its daemon, or the host itself, ended before the backup was whole"
+			s.Fail(why, now)
+			if j.post(ctx, record, s.Record) {
+				j.note(name, "failed", map[string]any{"host": host, "error": why})
+			}
+		case backupplan.Wait:
+		}
+	}
+	// Whoever has waited longest goes first.
+	slices.SortStableFunc(all, func(a, b due) int { return a.state.Next(now).Compare(b.state.Next(now)) })
+	for _, d := range all {
+		j.begin(ctx, d)
+	}
+}
+
+// guests are those that have a plan or a record: an attempt may outlive its plan.
+func (j *Jobs) guests() (names []string) {
+	for _, d := range append(j.p.Node.Documents(backupplan.PlanKind), j.p.Node.Documents(backupplan.RecordKind)...) {
+		names = append(names, d.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (j *Jobs) alive(host string) bool {
+	return host == j.p.Config.Name || j.p.Gossip.State(host) == gossip.Alive
+}
+
+// gone is not the opposite of alive: a daemon that has only just started has not met the others yet.
+func (j *Jobs) gone(host string) bool {
+	return !j.alive(host) && (j.p.Gossip.State(host) != gossip.Unknown || time.Since(j.began) > j.p.Config.Timeouts.Standby.D())
+}
+
+// post replaces a record, unless another host has been quicker. The next look finds out what has become of it.
+func (j *Jobs) post(ctx context.Context, old board.Document, r backupplan.Record) bool {
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	err := j.p.Node.Post(ctx, old, r, "")
+	if err != nil {
+		j.p.Log.Debug("change the record of backups", zap.String("guest", old.Name), zap.Error(err))
+	}
+	return err == nil
+}
+
+// note tells the event log what has come of a plan.
+func (j *Jobs) note(guest, outcome string, detail map[string]any) {
+	detail["outcome"] = outcome
+	j.p.Records.Note(audit.BackupPlan, guest, 0, detail)
+}
+
+// ByHand begins a backup on this host that somebody has ordered. All members hear of it when it is whole.
+func (j *Jobs) ByHand(ctx context.Context, guest, dir string, series bool) error {
+	a, err := j.p.Node.Find(guest)
+	if err != nil {
+		return err
+	}
+	job, err := j.p.Keepers.Keeper(guest).Backup(ctx, dir, series)
+	if err != nil {
+		return err
+	}
+	count := func(n int) {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if j.byHand[guest] += n; j.byHand[guest] == 0 {
+			delete(j.byHand, guest)
+		}
+	}
+	count(1)
+	j.p.Tasks.Begin(func() {
+		defer count(-1)
+		ctx := j.p.Tasks.Context()
+		b, err := j.await(ctx, job)
+		if err != nil {
+			return // whoever has ordered it hears that from the process
+		}
+		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
+			j.p.Log.Info("the cluster has not heard of a backup", zap.String("guest", guest), zap.Error(err))
+		}
+	})
+	return nil
+}
+
+// await waits for the end of a backup.
+func (j *Jobs) await(ctx context.Context, job *process.BackupJob) (backupplan.Backup, error) {
+	made, err := unlessHung(ctx, func() (process.BackupMade, error) { return job.Wait(ctx) })
+	return backupplan.Backup{
+		At: made.At.UTC().Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: job.Dir, Number: made.Number, Bytes: made.Bytes, Seconds: made.Took.Seconds(),
+	}, err
+}
+
+// unlessHung does something with a file system, and leaves it to itself when ctx ends: a file server may never answer.
+func unlessHung[T any](ctx context.Context, do func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := do()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		var none T
+		return none, ctx.Err()
+	}
+}
+
+// StopHere stops the backup of a guest that this host makes. A planned one is not tried again before its next time.
+func (j *Jobs) StopHere(ctx context.Context, guest string) error {
+	j.mu.Lock()
+	mine := j.planned[guest]
+	j.mu.Unlock()
+	if mine != nil {
+		mine.cancel(errStopped)
+		return nil
+	}
+	return j.p.Keepers.Keeper(guest).StopBackup(ctx)
+}
+
+var (
+	errStopped   = errors.New("stopped by order")
+	errClaimLost = errors.New("another host has taken the backup for broken off")
+)

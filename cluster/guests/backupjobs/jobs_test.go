@@ -1,0 +1,68 @@
+package backupjobs
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/tests/crash/shim"
+)
+
+func TestMain(m *testing.M) {
+	shim.KeepInMemory()
+	m.Run()
+}
+
+// A host that comes back after days tries the backups that were missed, and nobody has to order that. What real daemons make of an attempt is
+// tested in package member.
+func TestWhatWasMissedIsTried(t *testing.T) {
+	node, ctx := consensustest.Alone(t, "a"), t.Context()
+	group := tasks.New(ctx)
+	t.Cleanup(group.Wait)
+	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Records: records.New(zap.NewNop())})
+	plan := func(guest string, age time.Duration) *pact.Assignment {
+		consensustest.Guest(t, node, guest, pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, pact.Command{Kind: pact.Start, By: pact.Party{Host: "a", Incarnation: 1}})
+		a, _ := node.Guest(guest)
+		p, err := backupplan.Plan{Directory: t.TempDir() + "/unmounted", When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04")}.Complete()
+		if err == nil {
+			err = node.Post(ctx, node.Document(backupplan.PlanKind, guest), backupplan.Posted{Plan: p, Created: a.Created, Since: time.Now().Add(-age)}, "")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &a
+	}
+	fresh, missed := plan("fresh", 0), plan("missed", 72*time.Hour)
+	j.look(ctx)
+	group.Wait()
+	if s := j.State(missed); s.Claim != nil || s.Failure == nil || !strings.Contains(s.Failure.Error, "/unmounted") || !s.Status(time.Now(), nil).Overdue {
+		t.Errorf("%+v", s.Record)
+	}
+	if s := j.State(fresh); !s.Round.IsZero() {
+		t.Errorf("before its time: %+v", s.Record)
+	}
+	if err := j.Forget(ctx, "missed"); err != nil || len(j.guests()) != 1 {
+		t.Errorf("left are %v, %v", j.guests(), err)
+	}
+}
+
+func TestNobodyWaitsForAFileSystemThatHangs(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := unlessHung(ctx, func() (int, error) {
+		cancel()
+		<-t.Context().Done()
+		return 0, nil
+	})
+	if err == nil {
+		t.Error("it is done")
+	}
+}

@@ -1,0 +1,164 @@
+package backupjobs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// DirectoryCall asks a host whether it can have backups in a directory.
+const DirectoryCall = "backup-directory"
+
+// directoryTime is how long a host has for its answer.
+const directoryTime = 5 * time.Second
+
+// plansLevel is that of the first version that carries out plans.
+const plansLevel = 3
+
+// CheckPlan says why a guest can't have a plan, which is complete. Its hosts are asked about the directory now, while somebody is there to hear
+// the answer. Of those that are away nothing is known.
+func (j *Jobs) CheckPlan(ctx context.Context, a *pact.Assignment, p backupplan.Plan) error {
+	if level, behind := j.p.Node.Level(); level < plansLevel { // until level 3
+		return fmt.Errorf("%w: not all members know plans for backups yet: upgrade %s first", refusal.ErrRefused, strings.Join(behind, ", "))
+	}
+	if !a.Spec.KeepsState() {
+		return fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
+	}
+	if p.Host != "" && !slices.Contains(a.Spec.Hosts, p.Host) {
+		return fmt.Errorf("%w: %s is no host of the guest: it has %s", refusal.ErrRefused, plain.Shell(p.Host), strings.Join(a.Spec.Hosts, " and "))
+	}
+	for _, host := range a.Spec.Hosts {
+		if p.Host != "" && p.Host != host || !j.alive(host) {
+			continue
+		}
+		if why := j.askDirectory(ctx, host, p.Directory); why != "" {
+			return fmt.Errorf("%w: %s can't have backups in %s: %s. Make or mount the directory there, or name the only host that has it", refusal.ErrRefused, host, plain.Shell(p.Directory), why)
+		}
+	}
+	return nil
+}
+
+func (j *Jobs) askDirectory(ctx context.Context, host, dir string) (why string) {
+	if host == j.p.Config.Name {
+		return j.directoryHere(ctx, dir)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*directoryTime)
+	defer cancel()
+	if err := j.p.Peers.Ask(ctx, host, DirectoryCall, dir, &why); err != nil {
+		return "" // it is away, too
+	}
+	return why
+}
+
+// AnswerDirectory tells another member why this host can't have backups in a directory; "": it can.
+func (j *Jobs) AnswerDirectory(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var dir string
+	if err := json.Unmarshal(body, &dir); err != nil {
+		return nil, err
+	}
+	return j.directoryHere(ctx, dir), nil
+}
+
+func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
+	ctx, cancel := context.WithTimeout(ctx, directoryTime)
+	defer cancel()
+	_, err := unlessHung(ctx, func() (any, error) {
+		if err := backupplan.CheckDirectory(dir); err != nil {
+			return nil, err
+		}
+		root, err := j.p.Config.DumpTargets().OpenDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		return nil, root.Close()
+	})
+	switch {
+	case err == nil:
+		return ""
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Sprintf("its file system has not answered in %v", directoryTime)
+	}
+	return err.Error()
+}
+
+// SetPlan gives a guest a plan that CheckPlan has nothing against, in place of the one that it has.
+func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Plan, operator string) error {
+	old, s := j.p.Node.Document(backupplan.PlanKind, a.Guest), j.State(a)
+	if err := j.p.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p}); err != nil {
+		return err
+	}
+	return j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operators.Name(operator))
+}
+
+// HasPlan refuses an order about the plan of a guest that has none.
+func (j *Jobs) HasPlan(a *pact.Assignment) error {
+	if j.State(a).Plan == nil {
+		return fmt.Errorf("%w: the guest has no plan for backups: `pollux backup plan set` gives it one", refusal.ErrRefused)
+	}
+	return nil
+}
+
+// RemovePlan ends the plan of a guest. Its backups stay.
+func (j *Jobs) RemovePlan(ctx context.Context, a *pact.Assignment, operator string) error {
+	old := j.p.Node.Document(backupplan.PlanKind, a.Guest)
+	if err := j.p.Operators.Record(ctx, operator, a.Guest, "remove-backup-plan", nil); err != nil {
+		return err
+	}
+	if err := j.p.Node.Post(ctx, old, nil, operators.Name(operator)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Unplan(); return nil })
+}
+
+// CheckRun says why the plan of a guest can't make a backup now.
+func (j *Jobs) CheckRun(a *pact.Assignment) error {
+	s := j.State(a)
+	switch {
+	case s.Plan == nil:
+		return j.HasPlan(a)
+	case s.Claim != nil:
+		return fmt.Errorf("%w: %s is making the plan's backup already", refusal.ErrRefused, s.Claim.Host)
+	case !a.Runs():
+		return fmt.Errorf("%w: the guest does not run, and is backed up only while it does", refusal.ErrRefused)
+	case s.Plan.Host != "" && !slices.Contains(backupplan.Sources(a), s.Plan.Host):
+		return fmt.Errorf("%w: the plan's host %s holds no whole copy of the guest just now", refusal.ErrRefused, s.Plan.Host)
+	}
+	return nil
+}
+
+// RunPlan has the plan of a guest make a backup now, beside those at its times. It does not wait for it.
+func (j *Jobs) RunPlan(ctx context.Context, a *pact.Assignment, operator string) error {
+	if err := j.p.Operators.Record(ctx, operator, a.Guest, "run-backup-plan", nil); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	round := j.State(a).Round
+	return j.update(ctx, a, func(s *backupplan.State) error {
+		s.Ordered = s.Ordered || s.Round.Equal(round) // otherwise one has begun meanwhile
+		return nil
+	})
+}
+
+// Forget removes the documents of a guest that was deleted.
+func (j *Jobs) Forget(ctx context.Context, guest string) (err error) {
+	for _, kind := range []string{backupplan.PlanKind, backupplan.RecordKind} {
+		if d := j.p.Node.Document(kind, guest); d.Version != 0 {
+			err = errors.Join(err, j.p.Node.Post(ctx, d, nil, ""))
+		}
+	}
+	return err
+}

@@ -1,0 +1,275 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// A plan keeps each series of a guest's backups in a folder of its own, so that old ones can be deleted whole. A label in the folder says whose it is.
+// Nothing is deleted but in a folder with the very label, and there only what this package has written.
+const (
+	labelFile = "pollux-plan.json"
+	labelMax  = 4096
+	// damagedFile says in a folder why nothing is added to it any more.
+	damagedFile = "pollux-damaged.txt"
+)
+
+// Owner is a guest among all that may have backups in a directory: other clusters, and earlier guests, may have one of its name.
+type Owner struct {
+	Cluster string `json:"cluster"`
+	Guest   string `json:"guest"`
+	Created uint64 `json:"created"`
+}
+
+type label struct {
+	Owner
+	Folder string `json:"folder"` // its name: one that somebody has renamed or copied is theirs
+	Number int    `json:"number"`
+}
+
+// Folder is one of an owner.
+type Folder struct {
+	Name    string
+	Backups int // that have all their images, with all that these build on
+	Damaged bool
+	number  int
+}
+
+// Folders are those of an owner in a directory.
+type Folders struct {
+	Dir   *os.Root
+	Owner Owner
+}
+
+// List returns them from the oldest on. It reads no data of disks.
+func (f Folders) List(ctx context.Context) (all []Folder, err error) {
+	entries, err := fs.ReadDir(f.Dir.FS(), ".")
+	if err != nil {
+		return nil, cause(err)
+	}
+	for _, e := range entries {
+		if !e.IsDir() || !strings.HasPrefix(e.Name(), f.Owner.Guest+".") {
+			continue
+		}
+		dir, l, err := f.open(e.Name())
+		if errors.Is(err, errNotOurs) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		folder := Folder{Name: e.Name(), number: l.Number}
+		var damage error
+		folder.Backups, damage, err = f.check(ctx, dir, false)
+		_, unmarked := dir.Lstat(damagedFile)
+		dir.Close()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", e.Name(), cause(err))
+		}
+		folder.Damaged = damage != nil || !errors.Is(unmarked, fs.ErrNotExist)
+		all = append(all, folder)
+	}
+	slices.SortStableFunc(all, func(a, b Folder) int { return cmp.Compare(a.number, b.number) })
+	return all, nil
+}
+
+var errNotOurs = errors.New("it is no folder of this plan")
+
+// open opens a folder if it is the owner's.
+func (f Folders) open(name string) (dir *os.Root, l label, err error) {
+	if dir, err = f.Dir.OpenRoot(name); err == nil {
+		if l, err = readLabel(dir); err == nil && (l.Owner != f.Owner || l.Folder != name) {
+			err = errNotOurs
+		}
+		if err == nil {
+			return dir, l, nil
+		}
+		dir.Close()
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		err = errNotOurs
+	}
+	return nil, l, fmt.Errorf("%s: %w", name, cause(err))
+}
+
+func readLabel(dir *os.Root) (l label, err error) {
+	if info, err := dir.Lstat(labelFile); err != nil {
+		return l, err
+	} else if !info.Mode().IsRegular() {
+		return l, errNotOurs
+	}
+	file, err := dir.OpenFile(labelFile, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return l, err
+	}
+	defer file.Close()
+	b, err := io.ReadAll(io.LimitReader(file, labelMax))
+	if err == nil && json.Unmarshal(b, &l) != nil {
+		err = errNotOurs
+	}
+	return l, err
+}
+
+var diskName = regexp.MustCompile(`^(disk[0-9]+|vars)$`)
+
+// owns says whether a series is that of a disk of the owner.
+func (f Folders) owns(series string) bool {
+	disk, is := strings.CutPrefix(series, f.Owner.Guest+"-")
+	return is && diskName.MatchString(disk)
+}
+
+// images are the files of a folder that are named like images of the owner.
+func (f Folders) images(dir *os.Root) ([]found, error) {
+	files, err := list(dir)
+	return slices.DeleteFunc(files, func(i found) bool { return !f.owns(i.series) }), err
+}
+
+// check counts the whole backups of a folder, and says what is wrong with the first one that is not.
+func (f Folders) check(ctx context.Context, dir *os.Root, data bool) (whole int, damage, err error) {
+	files, err := f.images(dir)
+	if err != nil {
+		return 0, nil, err
+	}
+	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), tell: func(int64, int64) {}, skipsData: !data}
+	c.all(files)
+	good := map[int]bool{}
+	for _, file := range files {
+		why := c.known[file.name].Error
+		was, seen := good[file.number]
+		good[file.number] = why == "" && (was || !seen)
+		if why != "" && damage == nil {
+			damage = fmt.Errorf("%s: %s", file.name, why)
+		}
+	}
+	for _, is := range good {
+		if is {
+			whole++
+		}
+	}
+	return whole, damage, ctx.Err()
+}
+
+// Add makes a folder that comes after all those that List has returned. day is for people: it stands in the name.
+func (f Folders) Add(after []Folder, day string) (string, error) {
+	l := label{Owner: f.Owner}
+	if len(after) > 0 {
+		l.Number = after[len(after)-1].number
+	}
+	for {
+		l.Number++
+		l.Folder = fmt.Sprintf("%s.%04d.%s", f.Owner.Guest, l.Number, day)
+		err := f.Dir.Mkdir(l.Folder, 0o700)
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, fs.ErrExist) {
+			return "", cause(err)
+		}
+	}
+	b, err := json.Marshal(l)
+	if err == nil {
+		err = create(f.Dir, l.Folder+"/"+labelFile, append(b, '\n'))
+	}
+	if err == nil {
+		err = errors.Join(syncDir(f.Dir, l.Folder), syncDir(f.Dir, "."))
+	}
+	if err != nil { // a full file system must not get an empty folder with each attempt
+		_ = f.Dir.Remove(l.Folder + "/" + labelFile)
+		_ = f.Dir.Remove(l.Folder)
+		return "", cause(err)
+	}
+	return l.Folder, nil
+}
+
+// create makes a new file, whose content is durable.
+func create(dir *os.Root, name string, content []byte) error {
+	file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	return errors.Join(err, file.Sync(), file.Close())
+}
+
+// Verify reads all of a folder back. If something is wrong with it, it counts as damaged from then on.
+func (f Folders) Verify(ctx context.Context, name string) error {
+	dir, _, err := f.open(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	_, damage, err := f.check(ctx, dir, true)
+	if err != nil || damage == nil {
+		return err
+	}
+	return errors.Join(damage, cause(create(dir, damagedFile, []byte(damage.Error()+"\n"))))
+}
+
+// Remove deletes the owner's images in a folder, the newest first: what a failure leaves can still be restored. The folder goes, too, unless somebody
+// has put other files there.
+func (f Folders) Remove(name string) error {
+	dir, _, err := f.open(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	doomed, err := f.written(dir)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, cause(err))
+	}
+	for _, file := range append(doomed, damagedFile, labelFile) {
+		if err := dir.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s/%s: %w", name, file, cause(err))
+		}
+	}
+	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // which ENOTEMPTY is, too
+		return fmt.Errorf("%s: %w", name, cause(err))
+	}
+	return nil
+}
+
+// written are the files of a folder that backups of the owner have written, the newest first.
+func (f Folders) written(dir *os.Root) (names []string, err error) {
+	entries, err := fs.ReadDir(dir.FS(), ".")
+	if err != nil {
+		return nil, err
+	}
+	regular := map[string]bool{}
+	for _, e := range entries {
+		regular[e.Name()] = e.Type().IsRegular()
+		if series, is := strings.CutSuffix(e.Name(), partial); is && f.owns(series) && regular[e.Name()] {
+			names = append(names, e.Name())
+		}
+	}
+	files, err := f.images(dir)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(files, func(a, b found) int { return cmp.Compare(b.number, a.number) })
+	for _, file := range files {
+		if !regular[file.name] {
+			continue
+		}
+		switch i, err := openImage(dir, file.name); {
+		case err == nil:
+			i.file.Close()
+		case errors.Is(err, ErrNoBackup):
+			continue
+		case !errors.Is(err, ErrDamaged):
+			return nil, err
+		}
+		names = append(names, file.name)
+	}
+	return names, nil
+}

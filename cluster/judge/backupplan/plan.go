@@ -1,0 +1,148 @@
+// Package backupplan decides about planned backups: when one is due, which host makes it, when it is tried again or overdue, and which old ones are
+// deleted. It does no I/O and has no clock: package backupjobs does what is decided here.
+//
+// A guest has two documents of the board under its name. Its Plan is what an administrator wants. Its Record is what has come of it, and is changed by
+// hosts. A host begins a planned backup only after the cluster has taken its claim into the Record, so at most one does.
+package backupplan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/names"
+	"github.com/pollux-ha/pollux/cluster/base/schedule"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// PlanKind and RecordKind are those of the documents.
+const PlanKind, RecordKind = "backup-plan", "backup-record"
+
+// What a plan has unless it says otherwise.
+const (
+	DefaultKeep         = 14
+	DefaultFullEvery    = 7
+	DefaultOverdueAfter = 6 * time.Hour
+)
+
+const (
+	keepMax = 10000
+	// FullEveryMax is how many backups can build on each other.
+	FullEveryMax    = 128
+	overdueAfterMax = 31 * 24 * 3600 // seconds
+)
+
+// Plan says when a guest is backed up, where to, and how many backups are kept.
+type Plan struct {
+	// Directory gets a folder for each series of backups. It is on the host that makes the backup.
+	Directory string `json:"directory"`
+	When      string `json:"when"`           // like "daily 02:00", "mon-fri 12:00,22:00" or "every 6h"
+	Zone      string `json:"zone,omitempty"` // of When; empty: UTC
+	// Keep is how many of the newest backups can always be restored.
+	Keep int `json:"keep,omitempty"`
+	// FullEvery is how many backups a series has. The first one has the whole disks.
+	FullEvery int `json:"full_every,omitempty"`
+	// Check has each backup read back before it counts as good.
+	Check bool `json:"check,omitempty"`
+	// Host is the only one that makes them; empty: either of the guest's.
+	Host string `json:"host,omitempty"`
+	// OverdueAfterSeconds is how long after its time a backup has to be whole.
+	OverdueAfterSeconds int64 `json:"overdue_after_seconds,omitempty"`
+}
+
+// Complete gives a plan the defaults for what it leaves out, and says what is wrong with it.
+func (p Plan) Complete() (Plan, error) {
+	p.Keep, p.FullEvery, p.Zone = cmp.Or(p.Keep, DefaultKeep), cmp.Or(p.FullEvery, DefaultFullEvery), cmp.Or(p.Zone, "UTC")
+	p.OverdueAfterSeconds = cmp.Or(p.OverdueAfterSeconds, int64(DefaultOverdueAfter/time.Second))
+	_, err := p.check()
+	return p, err
+}
+
+func (p Plan) check() (s schedule.Schedule, err error) {
+	switch err := CheckDirectory(p.Directory); {
+	case err != nil:
+		return s, err
+	case p.Keep < 1 || p.Keep > keepMax:
+		return s, fmt.Errorf("a plan keeps 1 to %d backups, not %d", keepMax, p.Keep)
+	case p.FullEvery < 1 || p.FullEvery > FullEveryMax:
+		return s, fmt.Errorf("a series has 1 to %d backups, not %d", FullEveryMax, p.FullEvery)
+	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > overdueAfterMax:
+		return s, errors.New("a backup is overdue from 1 second to 31 days after its time")
+	}
+	return schedule.Parse(p.When, p.Zone)
+}
+
+// CheckDirectory says why a path can't be that of a directory for backups.
+func CheckDirectory(dir string) error {
+	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
+		return fmt.Errorf("%s is no clean absolute path of a directory on the host that makes the backup", plain.Shell(dir))
+	}
+	return nil
+}
+
+// Sources are the hosts that hold a whole copy of a running guest: the replica's first, where a backup costs the guest nothing.
+func Sources(a *pact.Assignment) []string {
+	switch {
+	case !a.Runs():
+		return nil
+	case a.Mode == pact.Protected:
+		return []string{a.Replica.Host, a.Primary.Host}
+	}
+	return []string{a.Primary.Host}
+}
+
+// Posted is a plan as the board has it.
+type Posted struct {
+	Plan
+	Created uint64 `json:"created"` // of the guest: a later one of its name has no plan
+	// Since is when it got its times. Those before are not made up for.
+	Since time.Time `json:"since"`
+}
+
+// State is what the cluster knows of the backups of a guest.
+type State struct {
+	Plan *Posted // nil: it has none
+	Record
+	times schedule.Schedule
+}
+
+// Read makes the state of a guest of its documents. What can't be read, or is about an earlier guest of its name, counts as absent.
+func Read(a *pact.Assignment, plan, record board.Document) State {
+	s := State{Record: Record{Created: a.Created}}
+	if record.Version != 0 {
+		if r, err := board.Read[Record](record); err == nil && r.Created == a.Created {
+			s.Record = r
+		}
+	}
+	if plan.Version != 0 {
+		if p, err := board.Read[Posted](plan); err == nil && p.Created == a.Created {
+			if s.times, err = p.check(); err == nil {
+				s.Plan = &p
+			}
+		}
+	}
+	return s
+}
+
+// Replaced is the document for a new plan. One that is set again and again, as by a tool for configurations, is due and overdue all the same.
+func (s *State) Replaced(p Plan, now time.Time) Posted {
+	next := Posted{Plan: p, Created: s.Created, Since: now}
+	if old := s.Plan; old != nil && old.When == p.When && old.Zone == p.Zone {
+		next.Since = old.Since
+	}
+	return next
+}
+
+// With is the state under another plan, which is complete.
+func (s State) With(p Posted) State {
+	s.Plan = &p
+	s.times, _ = p.check() // Complete has said what is wrong
+	return s
+}
+
+// Day is the date of a moment in the plan's zone.
+func (s *State) Day(at time.Time) string { return s.times.In(at).Format(time.DateOnly) }

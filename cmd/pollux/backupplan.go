@@ -1,0 +1,218 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/alert"
+	"github.com/pollux-ha/pollux/cluster/base/schedule"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+func (p *program) backupCommand() *cobra.Command {
+	help := func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	plan := &cobra.Command{Use: "plan", Short: "Have a guest backed up at set times", Args: cobra.NoArgs, RunE: help}
+	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(),
+		p.backupOrderCommand("remove NAME", "End the plan of a guest; its backups stay", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
+			return fmt.Sprintf("guest %s has no plan any more; its backups stay in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
+		}))
+	cmd := &cobra.Command{
+		Use: "backup", Short: "Plan backups, see the last ones, stop one",
+		Long: `Plan backups, see the last ones, stop one. "pollux guest backup" makes a single one.`,
+		Args: cobra.NoArgs, RunE: help,
+	}
+	cmd.AddCommand(plan, p.backupListCommand(),
+		p.backupOrderCommand("stop NAME", "Stop the backup of a guest that is under way", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
+			return fmt.Sprintf("guest %s: %s stops the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
+		}))
+	return cmd
+}
+
+func (p *program) backupPlanSetCommand() *cobra.Command {
+	var r console.SetBackupPlanRequest
+	var overdue time.Duration
+	cmd := &cobra.Command{
+		Use:   "set NAME --to DIRECTORY --when SCHEDULE",
+		Short: "Say when a guest is backed up, where to, and how many backups are kept",
+		Long: `Give a guest a plan for backups, in place of the one that it has. One of its hosts makes each backup, also if the other one is
+lost. A backup that fails is tried again, and one that was missed is made up for. An alarm tells if they keep failing or are overdue.
+
+DIRECTORY must exist on both hosts, unless --host names one. It gets a folder for each series of backups. The first backup of a
+series has the whole disks, and each further one what has changed. An old series is deleted when the newer ones have --keep backups.`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.Directory == "" || r.When == "" {
+				return usagef("give --to DIRECTORY, and --when like %s", schedule.Forms)
+			}
+			if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
+				return usagef("--keep and --full-every are 1 or more, and --overdue-after is 1s or more")
+			}
+			if r.Zone = cmp.Or(r.Zone, alert.LocalZone()); r.Zone == "" {
+				return usagef("give --zone, like Europe/Berlin: this machine's time zone has no name")
+			}
+			r.Directory, r.OverdueAfterSeconds, r.Operator = filepath.Clean(r.Directory), int64(overdue/time.Second), operator()
+			if _, err := r.Complete(); err != nil {
+				return usagef("%w", err)
+			}
+			b, err := p.client().SetBackupPlan(cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			return p.write(cmd.OutOrStdout(), b, func(w io.Writer) {
+				if r.DryRun {
+					fmt.Fprint(w, "would be done: ")
+				}
+				fmt.Fprintf(w, "guest %s is backed up to %s %s; the next time is %s\n", plain.Text(args[0]), plain.Text(r.Directory), plain.Text(planText(&r.BackupPlan)), minuteText(b.Next))
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.Directory, "to", "", "the directory, best on a file server that both hosts have mounted")
+	f.StringVar(&r.When, "when", "", "like "+schedule.Forms)
+	f.StringVar(&r.Zone, "zone", "", "the time zone of --when, like Europe/Berlin (default: this machine's)")
+	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "so many of the newest backups can always be restored")
+	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "so many backups make a series, whose first one has the whole disks")
+	f.BoolVar(&r.Check, "check", false, "read each backup back, with those that it builds on")
+	f.StringVar(&r.Host, "host", "", "the only host that makes the backups")
+	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "there is an alarm if a backup is not whole so long after its time")
+	f.BoolVar(&r.DryRun, "dry-run", false, "check and tell what would be done, and do nothing")
+	return p.withOutput(cmd)
+}
+
+func planText(p *console.BackupPlan) string {
+	return fmt.Sprintf("%s (%s), keeping %d", p.When, p.Zone, p.Keep)
+}
+
+// minuteText is a moment by this machine's clock.
+func minuteText(at time.Time) string { return at.Local().Format("2006-01-02 15:04 MST") }
+
+// backupOrderCommand gives an order about the backups of a guest. done tells of it, by how they were before.
+func (p *program) backupOrderCommand(use, short string, give func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
+	var r console.BackupOrder
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Operator = operator()
+			b, err := give(p.client(), cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			return p.write(cmd.OutOrStdout(), b, func(w io.Writer) {
+				if r.DryRun {
+					fmt.Fprint(w, "would be done: ")
+				}
+				fmt.Fprintln(w, done(plain.Text(args[0]), b))
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "check and tell what would be done, and do nothing")
+	return p.withOutput(cmd)
+}
+
+func (p *program) backupPlanRunCommand() *cobra.Command {
+	var wait time.Duration
+	run := func(c *console.Client, ctx context.Context, name string, r console.BackupOrder) (*console.Backups, error) {
+		before, err := c.RunBackupPlan(ctx, name, r)
+		if err != nil || r.DryRun {
+			return &console.Backups{Plan: cmp.Or(before, &console.Backups{}).Plan}, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		return awaitPlanned(ctx, c, name, before)
+	}
+	cmd := p.backupOrderCommand("run NAME", "Have the plan of a guest make a backup now, and wait for it", run, func(name string, b *console.Backups) string {
+		if b.Last == nil {
+			return fmt.Sprintf("guest %s: backed up by its plan", name)
+		}
+		return fmt.Sprintf("guest %s: backed up to %s:%s, as number %d with %s", name, b.Last.Host, b.Last.Directory, b.Last.Number, bytesText(uint64(b.Last.Bytes)))
+	})
+	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the backup")
+	return cmd
+}
+
+// awaitPlanned waits for the end of a planned backup that was ordered. It outlasts one failure, as a takeover causes it.
+func awaitPlanned(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil, &exitError{exitTimeout, errors.New("the backup is not done yet, and goes on: `pollux backup list` shows it")}
+		case <-time.After(backupEvery):
+		}
+		g, err := c.Guest(ctx, name)
+		if ctx.Err() != nil {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the backup is ordered, and `pollux backup list` shows what becomes of it: %w", err)
+		}
+		switch b := cmp.Or(g.Backups, &console.Backups{}); {
+		case b.Last != nil && b.Last.Planned && (before.Last == nil || !b.Last.At.Equal(before.Last.At)):
+			return b, nil
+		case b.Failing() && (before.Failure == nil || b.Failure.InRow > before.Failure.InRow+1):
+			return nil, fmt.Errorf("the backup has failed on %s, and is tried again at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)
+		case !b.Wanted:
+			return nil, errors.New("the backup was stopped, or its plan removed")
+		}
+	}
+}
+
+// guestBackups is a line of `pollux backup list`.
+type guestBackups struct {
+	Guest string `json:"guest"`
+	console.Backups
+}
+
+func (p *program) backupListCommand() *cobra.Command {
+	return p.withOutput(&cobra.Command{
+		Use: "list", Short: "Show each guest's plan, its last good backup, and the one under way", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			guests, err := p.client().Guests(cmd.Context())
+			if err != nil {
+				return err
+			}
+			all := make([]guestBackups, len(guests))
+			for i, g := range guests {
+				all[i] = guestBackups{g.Name, *cmp.Or(g.Backups, &console.Backups{})}
+			}
+			return p.write(cmd.OutOrStdout(), &all, func(w io.Writer) {
+				rows := [][]string{{"GUEST", "PLAN", "LAST GOOD", "WHERE", "SIZE", "NOW"}}
+				for _, b := range all {
+					rows = append(rows, b.row())
+				}
+				table(w, rows)
+			})
+		},
+	})
+}
+
+func (b *guestBackups) row() []string {
+	plan, last, where, size, now := "none", "none", "-", "-", "-"
+	if b.Plan != nil {
+		plan, now = planText(b.Plan), "next at "+minuteText(b.Next)
+	}
+	if l := b.Last; l != nil {
+		last, where, size = minuteText(l.At), l.Host+":"+l.Directory, bytesText(uint64(l.Bytes))
+	}
+	switch r := b.Running; {
+	case r != nil && r.Checking:
+		now = r.Host + " reads it back"
+	case r != nil:
+		now = fmt.Sprintf("%s has copied %s of %s", r.Host, bytesText(uint64(r.Bytes)), bytesText(uint64(r.Of)))
+	case b.Failure != nil:
+		now += fmt.Sprintf("; failed on %s: %s", b.Failure.Host, b.Failure.Error)
+	}
+	if b.Overdue {
+		now = "overdue; " + now
+	}
+	return []string{b.Guest, plan, last, where, size, now}
+}

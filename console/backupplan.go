@@ -1,0 +1,49 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+)
+
+type (
+	// BackupPlan says when a guest is backed up, where to, and how many backups are kept.
+	BackupPlan = backupplan.Plan
+	// Backups is a guest's plan, its last good backup, and the one under way.
+	Backups = backupplan.Status
+)
+
+// SetBackupPlanRequest gives a guest a plan in place of the one that it has: POST /api/v1/guests/{name}/backup-plan.
+type SetBackupPlanRequest struct {
+	BackupPlan
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// BackupOrder is an order about the backups of a guest of which the route says all.
+type BackupOrder struct {
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// SetBackupPlan gives a guest a plan in place of the one that it has.
+func (c *Client) SetBackupPlan(ctx context.Context, name string, r SetBackupPlanRequest) (*Backups, error) {
+	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-plan", r)
+}
+
+// RemoveBackupPlan ends the plan of a guest. Its backups stay. The answer is how things were before.
+func (c *Client) RemoveBackupPlan(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
+	return call[Backups](ctx, c, http.MethodDelete, "/guests/"+url.PathEscape(name)+"/backup-plan", r)
+}
+
+// RunBackupPlan has the plan of a guest make a backup now. It does not wait for it. The answer is how things were before.
+func (c *Client) RunBackupPlan(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
+	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-run", r)
+}
+
+// StopBackup stops the backup of a guest that is under way, planned or not. The answer is how things were before.
+func (c *Client) StopBackup(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
+	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-stop", r)
+}

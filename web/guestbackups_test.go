@@ -1,0 +1,49 @@
+package web
+
+import (
+	"maps"
+	"net/url"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/tests/parts/console/invented"
+)
+
+var planForm = url.Values{"when": {"daily 02:00"}, "directory": {" /srv "}, "keep": {"3"}, "full_every": {"2"}, "overdue": {"90"}, "check": {readBack}}
+
+func TestPagesShowBackups(t *testing.T) {
+	w := New(invented.Calm().WithPast(time.Now()), nil)
+	for path, c := range map[string]struct{ has, not string }{
+		"/guests/ehr-db":                {`<progress max="100" value="25" aria-label="backed up">|/do/backup-stop|ehr-db.0012.2026-11-29|keeps 30`, "/do/backup-run"},
+		"/guests/ehr-web":               {"/do/backup-run|/do/no-backup-plan|read back", "/do/backup-stop"},
+		"/guests/ris":                   {"/do/backup-plan", `id="backups"`},
+		"/guests/ehr-db/do/backup-plan": {`value="30"|value="360"|value="Europe/Berlin"`, `value="14"`},
+		"/guests/ris/do/backup-plan":    {`value="14"`, `value="30"`},
+	} {
+		_, page := get(t, w, path)
+		for want := range strings.SplitSeq(c.has, "|") {
+			if !strings.Contains(page, want) {
+				t.Errorf("%s lacks %s", path, want)
+			}
+		}
+		if strings.Contains(page, c.not) {
+			t.Errorf("%s has %s", path, c.not)
+		}
+	}
+}
+
+func TestThePlanOfAForm(t *testing.T) {
+	want := map[string]any{"when": "daily 02:00", "zone": "", "directory": "/srv", "host": "", "keep": int64(3), "full_every": int64(2), "overdue_after_seconds": int64(5400), "check": true}
+	if got, err := planBody(nil, planForm); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%v, %v", got, err)
+	}
+	for _, keep := range []string{"0", "1.5", "many"} {
+		q := maps.Clone(planForm)
+		q.Set("keep", keep)
+		if got, err := planBody(nil, q); err == nil {
+			t.Errorf("%q is taken: %v", keep, got)
+		}
+	}
+}
