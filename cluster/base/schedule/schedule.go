@@ -8,6 +8,7 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -77,15 +78,16 @@ func parse(text string) (s Schedule, err error) {
 
 // interval reads one like 90m, 6h or 30d.
 func interval(text string) (time.Duration, error) {
-	number, unit := text, time.Duration(1)
-	if days, is := strings.CutSuffix(text, "d"); is && strings.Trim(days, "0123456789") == "" {
-		number, unit = days+"h", 24
+	d, err := time.ParseDuration(text)
+	if number, is := strings.CutSuffix(text, "d"); is {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		d = time.Duration(days) * day
 	}
-	d, err := time.ParseDuration(number)
-	if err != nil || d > EveryMax/unit || d*unit < EveryMin || d%time.Minute != 0 {
+	if err != nil || d > EveryMax || d < EveryMin || d%time.Minute != 0 {
 		return 0, fmt.Errorf("%q is no interval of whole minutes from 1m to %dd", plain.Short(text, shownMax), EveryMax/day)
 	}
-	return d * unit, nil
+	return d, nil
 }
 
 // Next is the first of the schedule's times after a moment; zero for the zero Schedule. Intervals count from midnight in UTC of 1 January 1970, so they
