@@ -48,6 +48,8 @@ const (
 	Qualification Kind = "qualification"
 	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
+	// What a plan for backups has done: outcome, and path or error.
+	BackupPlan Kind = "backup-plan"
 )
 
 // Kinds are all of them.
@@ -56,6 +58,7 @@ func Kinds() []Kind {
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestSuspend,
+		BackupPlan,
 	}
 }
 

@@ -31,8 +31,7 @@ func (p *process) hello() []link.Message {
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams}
-	all = append(all, link.OrderSuspend)
+	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -108,7 +107,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	var err error
 	switch {
-	case o.Kind == link.OrderKill:
+	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop:
 		p.events.Note(audit.Operator, detail) // stopping never waits for the log
 	case !o.Again:
 		err = log(audit.Operator, detail)
@@ -143,6 +142,8 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderSuspend:
 		p.events.Note(audit.GuestStop, map[string]any{"reason": "it is suspended", "suspended": true})
 		e.Suspend()
+	case link.OrderBackupStop:
+		p.backups.stop()
 	case link.OrderKill:
 		e.Kill("by order")
 	case link.OrderBalloon:
