@@ -65,10 +65,12 @@ var seen = map[string]string{
 		pact.DiskCopy: Host
 		pact.DiskSpec: Serial
 		pact.Identity: BIOSDate BIOSVendor BIOSVersion BoardAsset BoardManufacturer BoardProduct BoardSerial BoardVersion ChassisAsset ChassisManufacturer ChassisSKU ChassisSerial ChassisVersion Family Manufacturer Product SKU Serial UUID Version
+		pact.LostImage: Host Reason
 		pact.NetSpec: Bridge MAC
 		pact.Out: By Host Kind Reason
 		pact.Party: Host
 		pact.Spec: Clock Firmware Hosts Initrd Kernel OnPanic StartAfter
+		pact.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power
 		hostinfo.Fencing: When
 		hostinfo.FenceReport: Guest Host Stage

@@ -40,6 +40,9 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		refused = change(&a, cmd, s.floor)
 	}
 	if refused == "" {
+		if a.Suspended.Term != a.Term { // whatever has raised the term, the saved memory is of the time before
+			a.Suspended = Suspension{}
+		}
 		g.Assignment = a
 	}
 	if remembered(cmd.Kind) {

@@ -162,7 +162,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 	if unproven != "" {
 		a.Rewound = a.Term
 	}
-	a.Mode, a.Replica, a.Suspended = Solo, Party{}, Suspension{}
+	a.Mode, a.Replica = Solo, Party{}
 	a.Base, a.BaseTerm = 0, 0
 	return ""
 }

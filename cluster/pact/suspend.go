@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Suspension says where the memory of a stopped guest is kept. It begins with a Stop that has Suspend set, and the next Start ends it: so a saved
+// Suspension says where the memory of a stopped guest is kept. It begins with a Stop that has Suspend set, and ends with its term: so a saved
 // memory runs at most once. Each host saves its own copy, and goes on from it with its own disks. The replica's is as good as the primary's for the
 // reason for which it could have taken over.
 type Suspension struct {
@@ -160,7 +160,7 @@ func resume(a *Assignment, cmd Command) string {
 		return "the guest is meant to stay suspended"
 	}
 	install(a, cmd.By)
-	a.Mode, a.BaseTerm, a.Suspended = Solo, s.Term, Suspension{}
+	a.Mode, a.BaseTerm = Solo, s.Term
 	return ""
 }
 
