@@ -38,6 +38,7 @@ func (e *exposition) cluster(v view) {
 		e.yes("pollux_guest_wanted", g.Desired == pact.DesiredRunning, g.Name)
 		e.yes("pollux_guest_running", runs(g.State), g.Name)
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
+		e.diskCopies(&g)
 		e.backups(g.Name, g.Backups)
 	}
 	for _, g := range v.Readiness.Guests {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -76,6 +77,14 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "POST /api/v1/guests/{name}/objective", allow: admins, answer: s.setObjective},
 		{pattern: "POST /api/v1/guests/{name}/cdrom", allow: admins, answer: s.setCDROM},
 		{pattern: "POST /api/v1/guests/{name}/hardware", allow: admins, answer: s.setHardware},
+		{pattern: "POST /api/v1/guests/{name}/restore", allow: admins, answer: s.restore(hostinfo.JobRestore)},
+		{pattern: "POST /api/v1/guests/{name}/revert", allow: admins, answer: s.restore(hostinfo.JobRevert)},
+		{pattern: "POST /api/v1/guests/{name}/clone", allow: admins, answer: s.restore(hostinfo.JobClone)},
+		{pattern: "POST /api/v1/guests/{name}/snapshot", allow: admins, answer: s.snapshot},
+		{pattern: "GET /api/v1/guests/{name}/snapshots", allow: everyUser, answer: s.snapshots},
+		{pattern: "POST /api/v1/guests/{name}/delete-snapshot", allow: admins, answer: s.deleteSnapshot},
+		{pattern: "POST /api/v1/guests/{name}/cancel", allow: admins, answer: s.cancelDiskJob},
+		{pattern: "GET /api/v1/disk-jobs", allow: everyUser, answer: s.diskJobs},
 		{pattern: "POST /api/v1/trials", allow: admins, answer: s.trial},
 		{pattern: "POST /api/v1/tokens", allow: admins, answer: s.token},
 		{pattern: "DELETE /api/v1/members/{name}", allow: admins, answer: s.removeMember},

@@ -247,29 +247,7 @@ func (s *Server) create(r *http.Request) (any, error) {
 			return nil, console.Errorf(console.CodeInvalid, "%v", err)
 		}
 	}
-	if err := s.d.Guests().Register.CheckCreate(q.Name, q.Spec); err != nil {
-		if errors.Is(err, refusal.ErrRefused) {
-			return nil, &console.Error{Code: console.CodeInvalid, Message: err.Error()}
-		}
-		return nil, err
-	}
-	byUser := asksAsUser(r)
-	q.Spec.UserFiles = byUser && hosting.HasBootFiles(q.Spec)
-	q.Spec.CDROM.UserFile = byUser && q.Spec.CDROM.Medium != ""
-	if err := s.d.Guests().Hosts.CheckBootFiles(r.Context(), q.Name, q.Spec); err != nil {
-		return nil, err
-	}
-	if err := s.d.Guests().Hosts.CheckMedium(r.Context(), q.Name, q.Spec); err != nil {
-		return nil, err
-	}
-	if err := s.d.Guests().Hosts.CheckDevices(r.Context(), q.Name, q.Spec); err != nil {
-		return nil, err
-	}
-	if err := s.chooseCPU(&q.Spec); err != nil {
-		return nil, err
-	}
-	a := pact.Assignment{Guest: q.Name, Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: q.Spec, CurrentDisk: pact.DiskCopy{Host: q.Spec.Hosts[0]}}
-	warnings, err := s.d.Guests().Hosts.CheckFit(r.Context(), a, q.Start)
+	a, warnings, err := s.checkNew(r, q.Name, &q.Spec, q.Start)
 	if err != nil {
 		return nil, err
 	}
@@ -286,6 +264,34 @@ func (s *Server) create(r *http.Request) (any, error) {
 		return nil, fmt.Errorf("the guest is created, and its objective is not set; give it with `pollux guest objective %s TIME`: %w", plain.Shell(q.Name), err)
 	}
 	return s.warned(r.Context(), q.Name, warnings)
+}
+
+// checkNew says why a guest can't be made, and completes its spec. a is the guest as it would be.
+func (s *Server) checkNew(r *http.Request, name string, spec *pact.Spec, start bool) (a pact.Assignment, warnings []string, err error) {
+	if err := s.d.Guests().Register.CheckCreate(name, *spec); err != nil {
+		if errors.Is(err, refusal.ErrRefused) {
+			return a, nil, &console.Error{Code: console.CodeInvalid, Message: err.Error()}
+		}
+		return a, nil, err
+	}
+	byUser := asksAsUser(r)
+	spec.UserFiles = byUser && hosting.HasBootFiles(*spec)
+	spec.CDROM.UserFile = byUser && spec.CDROM.Medium != ""
+	if err := s.d.Guests().Hosts.CheckBootFiles(r.Context(), name, *spec); err != nil {
+		return a, nil, err
+	}
+	if err := s.d.Guests().Hosts.CheckMedium(r.Context(), name, *spec); err != nil {
+		return a, nil, err
+	}
+	if err := s.d.Guests().Hosts.CheckDevices(r.Context(), name, *spec); err != nil {
+		return a, nil, err
+	}
+	if err := s.chooseCPU(spec); err != nil {
+		return a, nil, err
+	}
+	a = pact.Assignment{Guest: name, Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: *spec, CurrentDisk: pact.DiskCopy{Host: spec.Hosts[0]}}
+	warnings, err = s.d.Guests().Hosts.CheckFit(r.Context(), a, start)
+	return a, warnings, err
 }
 
 // planned is a guest as it would be after an order that is only tried, or as it was before it was deleted.
@@ -320,6 +326,9 @@ func (s *Server) start(r *http.Request) (any, error) {
 		o.Host = s.d.Name()
 	}
 	if err := s.d.Guests().Control.CheckStart(name, o); err != nil {
+		return nil, err
+	}
+	if err := s.d.Guests().Restores.CheckIdle(r.Context(), name); err != nil {
 		return nil, err
 	}
 	if a, exists := s.d.Node().Guest(name); exists && q.AcceptLoss == "" {

@@ -70,6 +70,10 @@ var seen = map[string]string{
 		pact.Out: By Host Kind Reason
 		pact.Party: Host
 		pact.Spec: Clock Firmware Hosts Initrd Kernel OnPanic StartAfter
+		pact.Restored: ID
+		console.Snapshots: Silent
+		hostinfo.DiskJob: Error Guest Host ID Kind Of Step
+		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
 		pact.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power
 		hostinfo.Fencing: When
@@ -111,10 +115,12 @@ var looks = map[string]any{
 	"GET /api/v1/sessions":              []console.UserSession{},
 	"GET /readyz":                       struct{}{}, // it says yes
 
-	"GET /api/v1/guests/{name}/timeline": &console.Timeline{},
-	"GET /api/v1/guests/{name}/story":    &console.Story{},
-	"GET /api/v1/coverage":               []console.Coverage{},
-	"GET /metrics":                       struct{}{}, // numbers, and names that everybody reads in the status
+	"GET /api/v1/guests/{name}/timeline":  &console.Timeline{},
+	"GET /api/v1/guests/{name}/story":     &console.Story{},
+	"GET /api/v1/guests/{name}/snapshots": console.Snapshots{},
+	"GET /api/v1/disk-jobs":               []console.DiskJob{},
+	"GET /api/v1/coverage":                []console.Coverage{},
+	"GET /metrics":                        struct{}{}, // numbers, and names that everybody reads in the status
 }
 
 // fill puts a text of its own into every text of a type, and tells where.

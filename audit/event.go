@@ -46,6 +46,10 @@ const (
 	LogBreak    Kind = "log-break"  // somebody has moved, cut or replaced the log: reason, and the last line before that: through, hash
 	// `pollux qualify` has made a report: verdict, summary, machines, version, and the report's file and sha256.
 	Qualification Kind = "qualification"
+	// A restore, a revert or a clone has ended on this host: what, from, error.
+	GuestRestore Kind = "guest-restore"
+	// A snapshot was made on this host, has failed, or is gone: what, snapshot, error.
+	GuestSnapshot Kind = "guest-snapshot"
 	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
 	// What a plan for backups has done: outcome, and path or error.
@@ -57,6 +61,7 @@ func Kinds() []Kind {
 	return []Kind{
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
+		GuestRestore, GuestSnapshot,
 		GuestSuspend,
 		BackupPlan,
 	}

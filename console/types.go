@@ -179,6 +179,9 @@ type Guest struct {
 	Processes []Process `json:"processes"`
 	// Warnings, in the answer to an order that makes the guest or gives it more, are why it will not have all that was asked for.
 	Warnings []string `json:"warnings,omitempty"`
+	// Snapshots are those on hosts that answered, the oldest first. DiskJobs are those that it gets disks by, or gives them to.
+	Snapshots []Snapshot `json:"snapshots,omitempty"`
+	DiskJobs  []DiskJob  `json:"disk_jobs,omitempty"`
 	// OldCopies are what it has left on hosts that are none of its own any more. Nothing uses them.
 	OldCopies []OldCopy `json:"old_copies,omitempty"`
 }

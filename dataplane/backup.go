@@ -179,6 +179,9 @@ func targets(o link.Order, files []*os.File) (to []store.Target, note func() str
 		case o.Stream:
 			d := &link.BackupDisk{Conn: f, Number: i}
 			to[i], disks = d, append(disks, d)
+			if o.Near {
+				to[i] = link.NearDisk{BackupDisk: d}
+			}
 		default:
 			to[i] = store.File{File: f}
 		}

@@ -73,7 +73,7 @@ func machineConfig(cfg link.ProcessConfig, disks []*store.Disk, openTap tapOpene
 func identity(cfg link.ProcessConfig) smbios.Identity {
 	i := smbios.Identity(cfg.Spec.Identity)
 	if i.UUID == "" {
-		i.UUID = smbios.Derive(cfg.Cluster + "/" + cfg.Guest).String()
+		i.UUID = link.MachineUUID(cfg.Cluster, cfg.Guest)
 	}
 	return i
 }

@@ -5,11 +5,15 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
 // Both hosts of a guest give it the same identity, whatever they are called, and no other guest has it.
 func TestIdentity(t *testing.T) {
 	a := link.ProcessConfig{Cluster: "c1", Guest: "ehr", Party: pact.Party{Host: "a"}}
+	if is, was := identity(a).UUID, smbios.Derive("c1/ehr").String(); is != was {
+		t.Errorf("the guest has the UUID %s, and had %s under the released version", is, was)
+	}
 	b, other, elsewhere := a, a, a
 	b.Party, other.Guest, elsewhere.Cluster = pact.Party{Host: "b", Incarnation: 9}, "his", "c2"
 	if identity(a) != identity(b) || identity(a) == identity(other) || identity(a) == identity(elsewhere) || pact.CheckUUID(identity(a).UUID) != nil {

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -182,6 +183,7 @@ func (f *fake) agent() {
 	for _, err := os.Stat(f.cfg.Disks[0] + guestIsUp); err != nil && f.cfg.Spec.Cmdline == "agent"; _, err = os.Stat(f.cfg.Disks[0] + guestIsUp) {
 		time.Sleep(20 * time.Millisecond) // a poll
 	}
+	var frozen atomic.Bool
 	l, err := net.Listen("unix", f.cfg.AgentSocket)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -211,6 +213,11 @@ func (f *fake) agent() {
 					f.mu.Lock()
 					f.propose(pact.Command{Kind: pact.Stop})
 					f.mu.Unlock()
+				case "guest-fsfreeze-freeze", "guest-fsfreeze-thaw":
+					frozen.Store(q.Execute == "guest-fsfreeze-freeze")
+					fmt.Fprintln(c, `{"return": 1}`)
+				case "guest-fsfreeze-status":
+					fmt.Fprintf(c, "{\"return\": %q}\n", map[bool]string{true: "frozen", false: "thawed"}[frozen.Load()])
 				default:
 					fmt.Fprintln(c, `{"return": {}}`)
 				}
@@ -316,7 +323,13 @@ func (f *fake) backUp(m link.Message) {
 	if m.Order.Stream {
 		d := link.BackupDisk{Conn: m.File, Number: m.Order.Disk}
 		for _, do := range []func() error{
-			func() error { return d.Truncate(1 << 20) }, func() error { return d.Data([]byte(text), 0, true) }, func() error { return d.Zeros(1<<16, 15<<16) }, d.Sync,
+			func() error { return d.Truncate(1 << 20) }, func() error { return d.Data([]byte(text), 0, true) }, func() error { return d.Zeros(1<<16, 15<<16) },
+			func() error {
+				if m.Order.Near {
+					return link.NearDisk{BackupDisk: &d}.Near()
+				}
+				return nil
+			}, d.Sync,
 		} {
 			if err := do(); err != nil && why == "" {
 				why = err.Error()

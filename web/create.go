@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/base/mac"
 	"github.com/pollux-ha/pollux/cluster/base/names"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -163,13 +163,9 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 			continue
 		}
 		wrong.add(numbered("net", i), names.Network(net))
-		mac := strings.TrimSpace(macs[i])
-		if mac == "" {
-			mac = newMAC()
-		}
-		mac, err := names.MAC(mac)
+		address, err := names.MAC(cmp.Or(strings.TrimSpace(macs[i]), mac.New().String()))
 		wrong.add(numbered("mac", i), err)
-		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: mac}), append(rows["network card"], numbered("net", i))
+		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: address}), append(rows["network card"], numbered("net", i))
 	}
 	s.Hosts = []string{text("host")}
 	switch other := text("copy"); {
@@ -255,13 +251,6 @@ func gibibytes(text string, most uint64) (uint64, error) {
 		return 0, fmt.Errorf("%s are possible at most, and 1 MiB at least", size(most))
 	}
 	return (uint64(bytes) + pact.PageBytes - 1) / pact.PageBytes * pact.PageBytes, nil
-}
-
-// newMAC is a locally administered unicast address. 40 random bits keep guests of one network apart without a register of addresses.
-func newMAC() string {
-	b := make([]byte, 5)
-	rand.Read(b)
-	return fmt.Sprintf("02:%02x:%02x:%02x:%02x:%02x", b[0], b[1], b[2], b[3], b[4])
 }
 
 // orNone is for choices in which none is one.

@@ -54,6 +54,12 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/switch-control":  doneTo("ehr-web", "switch-control", nil),
 	"POST /api/v1/guests/{name}/objective":       doneTo("ehr-web", "objective", url.Values{"minutes": {"30"}}),
 	"POST /api/v1/guests/{name}/cdrom":           doneTo("reports", "cdrom", nil),
+	"POST /api/v1/guests/{name}/restore":         doneTo("reports", "restore", url.Values{"name": {"reports"}, "directory": {"/srv/backup"}, "backup": {"3"}}),
+	"POST /api/v1/guests/{name}/clone":           doneTo("ehr-web", "clone", url.Values{"as": {"x"}}),
+	"POST /api/v1/guests/{name}/snapshot":        doneTo("ehr-web", "snapshot", url.Values{"snapshot": {"x"}, "days": {"7"}}),
+	"POST /api/v1/guests/{name}/revert":          doneTo("kept", "revert", url.Values{"name": {"kept"}, "snapshot": {"before"}}),
+	"POST /api/v1/guests/{name}/delete-snapshot": doneTo("kept", "delete-snapshot", url.Values{"name": {"kept"}, "snapshot": {"before"}}),
+	"POST /api/v1/guests/{name}/cancel":          doneTo("kept", "cancel", url.Values{"for": {"twin"}}),
 	"POST /api/v1/tokens":                        {"/join", url.Values{"name": {"c"}, "role": {"host"}}, "/", `href="/join"`},
 	"DELETE /api/v1/members/{name}":              {"/hosts/a/do/remove", url.Values{"name": {"a"}}, "/hosts/a", `/do/remove"`},
 	"POST /api/v1/members/{name}/replace":        {"/hosts/a/do/replace", url.Values{"name": {"a"}, "by": {"b"}}, "/hosts/a", `/do/replace"`},
@@ -126,6 +132,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 		site.Set("/guests/crashed", crashed)
+		site.Set("/guests/kept", withSnapshot)
 		site.Set("/guests/asleep", asleep)
 		w := New(site, nil)
 		answer := post(w, g.post, g.fields)

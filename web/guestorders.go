@@ -35,7 +35,7 @@ func stands(g *console.Guest) bool {
 
 // ofGuests is what can be ordered about guests.
 var ofGuests = about[*console.Guest]{
-	word: "guest", page: "/guests/", api: "/guests/", after: "/guests", orders: orders,
+	word: "guest", page: "/guests/", api: "/guests/", after: "/guests", orders: slices.Concat(orders, diskOrders),
 	name: func(g *console.Guest) string { return g.Name },
 	told: func(notice string, g *console.Guest) string {
 		return fmt.Sprintf(notice, g.Name, cmp.Or(g.Primary, "its host"), cmp.Or(g.Replica, "the other host"))

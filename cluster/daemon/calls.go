@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/peers/availability"
@@ -41,6 +42,7 @@ func (d *Daemon) calls() []call {
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
+		{restores.Call, everyMember, d.guests.DiskJobs.Answer},
 		{"renew", everyMember, d.certificates.Asked},
 		{availability.Call, everyMember, d.availability.Answer},
 		{availability.EventsCall, everyMember, d.availability.AnswerEvents},

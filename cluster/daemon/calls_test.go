@@ -24,6 +24,7 @@ var asked = map[string]string{
 	"type":     "host witness", // what an operator types there
 	"hold":     "host witness", // whether it could hold a copy of a guest
 	"images":   "host witness", // whether it has a guest's first disks
+	"disk-job": "host witness", // an operator's restore, clone or snapshot
 	"survey":   "host witness",
 	"clock":    "host witness",
 	"gauge":    "host", // to measure a replication link

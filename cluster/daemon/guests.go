@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
 )
 
@@ -22,6 +23,8 @@ type Guests struct {
 	Faults     *trials.Faults     // has faults happen to them
 	Trials     *trials.Trials     // keeps those that are made to be taken over
 	Hosts      *hosting.Hosts     // knows which hosts can have them
+	Restores   *guests.Restores   // plans their restores, clones and snapshots
+	DiskJobs   *restores.Desk     // carries those out
 	Processors *processors.Processors
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
 }
@@ -48,6 +51,11 @@ func (d *Daemon) newGuests() (g Guests) {
 		Signatures: d.signatures,
 	})
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.DiskJobs = restores.New(restores.Parts{
+		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
+		Records: d.records, Log: d.operators, Signatures: d.signatures,
+	})
+	g.Restores = guests.NewRestores(parts, g.DiskJobs)
 	g.Faults = trials.NewFaults(d.node, d.operators, g.Orders)
 	g.Trials = trials.New(trials.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,

@@ -42,6 +42,8 @@ func (d *Daemon) Info() HostInfo {
 	info.Certificate = &c
 	if d.up.Load() {
 		info.Gossip = d.gossipKey.Own()
+		info.DiskJobs = d.guests.DiskJobs.Jobs() // first: the snapshot of a job that is done is among them
+		info.Snapshots = d.guests.DiskJobs.Snapshots()
 	}
 	f := d.selfcheck.Files()
 	if f.Free != nil {

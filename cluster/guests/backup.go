@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
 
@@ -27,6 +28,11 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	if !a.Spec.KeepsState() {
 		return "", fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
 	}
+	return copyOn(a, host)
+}
+
+// copyOn is the host whose copy of a running guest is read: the wanted one, or the best.
+func copyOn(a pact.Assignment, host string) (string, error) {
 	for _, h := range backupplan.Sources(&a) {
 		if host == "" || host == h {
 			return h, nil

@@ -11,7 +11,7 @@ import (
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
 // gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData. The daemon answers only a StreamEnd.
+// behind it if its kind is StreamData. The daemon answers only StreamEnd and StreamNear.
 
 // BackupStreams is among the orders that a process follows if it takes a connection for a backup.
 const BackupStreams = "backup-streams"
@@ -24,6 +24,7 @@ const (
 	StreamData                        // the data from Offset on
 	StreamZeros                       // Bytes from Offset on are zeros
 	StreamEnd                         // that was all. The answer comes when it is durable
+	StreamNear                        // all disks have been told once, and the process waits for an answer. Only after an order with Near
 )
 
 // StreamMax is how many bytes of data a message has at most.
@@ -96,6 +97,17 @@ func (d *BackupDisk) Zeros(off, bytes int64) error { return d.send(StreamZeros, 
 func (d *BackupDisk) Sync() (err error) {
 	if err = d.send(StreamEnd, 0, 0, nil); err == nil {
 		d.Note, err = d.answer()
+	}
+	return err
+}
+
+// NearDisk is a BackupDisk of an order with Near.
+type NearDisk struct{ *BackupDisk }
+
+// Near says that little is left to be copied, and waits until the daemon is ready for the moment of the backup.
+func (d NearDisk) Near() (err error) {
+	if err = d.send(StreamNear, 0, 0, nil); err == nil {
+		_, err = d.answer()
 	}
 	return err
 }

@@ -84,6 +84,7 @@ type Order struct {
 	Disk        int        `json:"disk,omitempty"`         // of a backup order
 	Files       int        `json:"files,omitempty"`        // of all orders for a backup
 	Stream      bool       `json:"stream,omitempty"`       // of a backup order: the file is a connection (BackupDisk)
+	Near        bool       `json:"near,omitempty"`         // of a backup order with Stream: the daemon wants StreamNear
 	Input       []byte     `json:"input,omitempty"`        // that was typed
 	Lacks       string     `json:"lacks,omitempty"`        // why this host can't put the medium into the drive
 	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order

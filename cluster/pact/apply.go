@@ -118,6 +118,8 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return setCDROM(a, cmd)
 	case SetHardware:
 		return setHardware(a, cmd)
+	case RestoreDisks:
+		return restore(a, cmd, floor)
 	case Suspend:
 		return a.CanSuspend()
 	case Saved:

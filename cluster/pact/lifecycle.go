@@ -44,6 +44,12 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 		Guest: cmd.Guest, Mode: Stopped, Spec: cmd.Spec.Clone(), Desired: desired, Created: index,
 		CurrentDisk: DiskCopy{Host: cmd.Spec.Hosts[0]},
 	}}
+	if cmd.Restoration != nil {
+		g.Assignment.Desired = DesiredStopped
+		if why := restore(&g.Assignment, cmd, s.floor); why != "" {
+			return refuse("%s", why)
+		}
+	}
 	g.Recent = remember(nil, memory{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, recentMax)
 	// The Create's ID is also kept here, because many later commands can push it out of Recent. Otherwise a late
 	// duplicate could bring a deleted guest back.

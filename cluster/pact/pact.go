@@ -75,6 +75,8 @@ type Assignment struct {
 	// Rewound is the term of the last start from a disk copy that was not known to be current: from there on the guest
 	// may lack writes that it had acknowledged before. 0: there was no such start.
 	Rewound Term `json:"rewound,omitempty"`
+	// Restored is the last restore of its disks, which has set Rewound, too.
+	Restored Restored `json:"restored,omitzero" level:"3"`
 	// Suspended says where the memory of a stopped guest is kept, or why it is not.
 	Suspended Suspension `json:"suspended,omitzero"`
 	// Spec is what the operator asked for.
@@ -232,6 +234,8 @@ const (
 	SetSwitch  Kind = "set-switch"  // whether its network cards let frames for switches pass: SwitchControl. Of level 2
 	SetClock   Kind = "set-clock"   // the guest has set its hardware clock: ClockOffset. By = the primary. Of level 2
 	SetCDROM   Kind = "set-cdrom"   // what is in the guest's drive: CDROM. Of level 2
+	// RestoreDisks makes other disks the current ones of a guest that is stopped: Restoration, and Desired. Of level 3.
+	RestoreDisks Kind = "restore-disks"
 	// SetHardware gives a guest other Hardware. Of level 3.
 	SetHardware Kind = "set-hardware"
 	Start       Kind = "start"      // Stopped, or Solo/Protected whose processes are all known dead -> Solo. By = the new primary
@@ -266,7 +270,7 @@ func (k Kind) Level() int {
 	switch k {
 	case SetPanic, SetStop, SetAfter, SetHosts, SetSwitch, SetClock, SetCDROM:
 		return 2
-	case SetHardware:
+	case SetHardware, RestoreDisks:
 		return 3
 	case Suspend, Saved, ImageLost, Resume, Discard:
 		return 3
@@ -309,6 +313,8 @@ type Command struct {
 	ClockOffset int32 `json:"clock_offset,omitempty" level:"2"`
 	// CDROM, with SetCDROM, is the Spec's from now on.
 	CDROM CDROM `json:"cdrom,omitzero" level:"2"`
+	// Restoration, with RestoreDisks or Create, are the guest's disks from now on.
+	Restoration *Restoration `json:"restoration,omitempty" level:"3"`
 	// Hardware, with SetHardware, is what the Spec gets.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
 	NoMarker bool     `json:"no_marker,omitempty"`

@@ -40,6 +40,9 @@ type HostInfo struct {
 	Ending bool `json:"ending,omitempty"`
 	// OldCopies are the directories of copies that guests with other hosts have left, by guest.
 	OldCopies map[string]string `json:"old_copies,omitempty"`
+	// Snapshots are those that it keeps, and DiskJobs its restores, clones and snapshots that are under way or have ended lately.
+	Snapshots []hostinfo.Snapshot `json:"snapshots,omitempty"`
+	DiskJobs  []hostinfo.DiskJob  `json:"disk_jobs,omitempty"`
 	// Networks are those of guests, by the name that they use.
 	Networks map[string]diagnosis.Network `json:"networks,omitempty"`
 	// Cards are network cards of guests that are not as they should be there, by guest.

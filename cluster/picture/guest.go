@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
@@ -22,6 +23,8 @@ type Guest struct {
 	Unfit     map[string]string // why hosts of it can't run it
 	Forced    string            // why it was stopped by force the last time, until it starts again
 	OldCopies []OldCopy
+	Snapshots []hostinfo.Snapshot // the oldest first
+	DiskJobs  []hostinfo.DiskJob
 	Backups   *backupplan.Status  // nil: it has neither a plan nor a backup
 	Objective *coverage.Objective // nil: it has none
 }
@@ -40,12 +43,23 @@ type Told struct {
 	hosts     map[string]peers.HostInfo
 	names     []string // of hosts with old copies
 	processes map[string]map[string][]peers.ProcessInfo
+	snapshots map[string][]hostinfo.Snapshot
+	jobs      map[string][]hostinfo.DiskJob
 }
 
 // Sort makes Told of what the members say.
 func Sort(hosts map[string]peers.HostInfo) Told {
 	t := Told{hosts: hosts, processes: map[string]map[string][]peers.ProcessInfo{}}
+	t.snapshots, t.jobs = map[string][]hostinfo.Snapshot{}, map[string][]hostinfo.DiskJob{}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
+		for _, n := range hosts[name].Snapshots {
+			t.snapshots[n.Guest] = append(t.snapshots[n.Guest], n)
+		}
+		for _, j := range hosts[name].DiskJobs {
+			if t.jobs[j.Guest] = append(t.jobs[j.Guest], j); j.Of != "" {
+				t.jobs[j.Of] = append(t.jobs[j.Of], j)
+			}
+		}
 		if len(hosts[name].OldCopies) > 0 {
 			t.names = append(t.names, name)
 		}
@@ -60,7 +74,7 @@ func Sort(hosts map[string]peers.HostInfo) Told {
 
 // Guest puts together what the cluster has decided about a guest, how it is, and what its hosts say.
 func (t *Told) Guest(a pact.Assignment, h health.Health) Guest {
-	g := Guest{Assignment: a, Health: h}
+	g := Guest{Assignment: a, Health: h, Snapshots: hostinfo.SnapshotsOf(t.snapshots[a.Guest], a.Guest, a.Created), DiskJobs: t.jobs[a.Guest]}
 	for _, host := range a.Spec.Hosts {
 		for _, p := range t.processes[host][a.Guest] {
 			g.Processes = append(g.Processes, Process{host, p})

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/base/mac"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/plain"
@@ -273,7 +273,7 @@ func parseQueues(o map[string]string) (int, error) {
 func makeNet(bridge, address string) (pact.NetSpec, error) {
 	n := pact.NetSpec{Bridge: bridge, MAC: address}
 	if n.MAC == "" {
-		n.MAC = randomMAC().String()
+		n.MAC = mac.New().String()
 	}
 	mac, err := net.ParseMAC(n.MAC)
 	if err != nil || len(mac) != 6 || mac[0]&1 != 0 {
@@ -281,12 +281,4 @@ func makeNet(bridge, address string) (pact.NetSpec, error) {
 	}
 	n.MAC = mac.String()
 	return n, nil
-}
-
-// randomMAC is a locally administered unicast address. 40 random bits keep guests of one LAN apart
-// without a register of addresses.
-func randomMAC() net.HardwareAddr {
-	mac := net.HardwareAddr{0x02, 0, 0, 0, 0, 0}
-	rand.Read(mac[1:])
-	return mac
 }

@@ -29,6 +29,7 @@ func (p *program) guestCommand() *cobra.Command {
 		p.guestSetCommand(), p.guestStopTimeoutCommand(), p.guestObjectiveCommand(), p.guestStartAfterCommand(), p.guestHostsCommand(),
 		p.guestRenewCommand(),
 	)
+	cmd.AddCommand(p.guestRestoreCommand(), p.guestCloneCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
 	return cmd
 }
 

@@ -15,7 +15,7 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 		"guest strat first":                      "did you mean `pollux guest start NAME`?",
 		"guest start":                            "it is `pollux guest start NAME`",
 		"guest switchover first b":               "it is `pollux guest switchover NAME`",
-		"guest snapshot ehr":                     "did you mean `pollux guest backup NAME --to DIRECTORY`?",
+		"guest rollback ehr":                     "did you mean `pollux guest snapshot revert NAME SNAPSHOT`?",
 		"host list":                              "did you mean `pollux status`?",
 		"host reboot b":                          "did you mean `pollux host maintenance on HOST`?",
 		"host maintenance b":                     "did you mean `pollux host maintenance on b`, or off?",

@@ -61,6 +61,7 @@ func showGuest(w io.Writer, s *shownGuest) {
 		line += " " + more
 	}
 	fmt.Fprintln(w, strings.TrimSpace(line))
+	showDiskJobs(w, g.DiskJobs)
 	reasons(w, "against a takeover now", s.Readiness.Reasons)
 	reasons(w, "to be mended all the same", s.Readiness.Cautions)
 	fmt.Fprintln(w)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/base/logging"
+	"github.com/pollux-ha/pollux/cluster/base/mac"
 	"github.com/pollux-ha/pollux/cluster/host/agent"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
@@ -402,7 +403,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	if name == "" {
 		return vmm.NetConfig{}, nil, usagef("--net %s: tap=NAME is needed", s)
 	}
-	mac := randomMAC()
+	mac := mac.New()
 	if o["mac"] != "" {
 		mac, err = net.ParseMAC(o["mac"])
 		if err != nil || len(mac) != 6 || mac[0]&1 != 0 {

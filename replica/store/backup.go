@@ -73,6 +73,9 @@ func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int
 	if err := b.everything(tell); err != nil {
 		return err
 	}
+	if err := b.near(); err != nil {
+		return err
+	}
 	var rounds rounds
 	for todo := s.gate.take(); ; {
 		var late error
@@ -176,6 +179,22 @@ func (b *backup) everything(tell func(done, all int64)) error {
 			if tell != nil {
 				tell(done, all)
 			}
+		}
+	}
+	return nil
+}
+
+// Waiting is a Target that has something to do shortly before the moment of the backup, such as to have the guest's file systems frozen.
+type Waiting interface{ Near() error }
+
+// near waits for such a target. The backup has all epochs that were committed by then.
+func (b *backup) near() error {
+	for _, t := range b.to {
+		if w, waits := t.(Waiting); waits {
+			if err := w.Near(); err != nil {
+				return err
+			}
+			return b.s.w.do(func() error { return nil })
 		}
 	}
 	return nil

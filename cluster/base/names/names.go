@@ -40,6 +40,9 @@ var (
 	machine = rule{
 		what: "a machine's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "host-1",
 	}
+	snapshot = rule{
+		what: "a snapshot's name", form: user.form, most: user.most, inside: user.inside, ends: true, example: "before-upgrade",
+	}
 	user = rule{
 		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", most: 63,
 		inside: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, ends: true, example: "jane.doe",
@@ -86,6 +89,9 @@ func Machine(name string) error { return machine.check(name) }
 
 // User says what is wrong with the name of a user of the API.
 func User(name string) error { return user.check(name) }
+
+// Snapshot says what is wrong with the name of a snapshot.
+func Snapshot(name string) error { return snapshot.check(name) }
 
 // Interface says what is wrong with the name of a bridge or another network interface of a host.
 func Interface(name string) error {

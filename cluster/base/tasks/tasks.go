@@ -35,3 +35,23 @@ func (g *Group) Wait() {
 	g.Begin(func() {}) // it waits for whoever begins something just now
 	g.work.Wait()
 }
+
+// UnlessHung does something with a file system, and leaves it to itself when ctx ends: a file server may never answer.
+func UnlessHung[T any](ctx context.Context, do func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := do()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		var none T
+		return none, ctx.Err()
+	}
+}

@@ -160,11 +160,11 @@ func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply,
 
 // IsUp finds out whether a guest has booted: its agent answers, or it has run for a while. watched is for how long it has been seen to run.
 func (g *Agents) IsUp(a pact.Assignment, watched time.Duration) bool {
-	return g.answers(a) || g.age(a, watched) >= bootTime
+	return g.Answers(a) || g.age(a, watched) >= bootTime
 }
 
-// answers says whether the agent in a guest does.
-func (g *Agents) answers(a pact.Assignment) bool {
+// Answers says whether the agent in a guest does.
+func (g *Agents) Answers(a pact.Assignment) bool {
 	ctx, cancel := context.WithTimeout(g.p.Tasks.Context(), upTime)
 	defer cancel()
 	_, err := g.ask(ctx, a, question{Guest: a.Guest, Command: "ping"})

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -177,7 +178,7 @@ func (t *attempt) prune(ctx context.Context) error {
 // inFolders does something with the guest's folders in the plan's directory. That is never made: where a file server is not mounted it is missing, and
 // the backups must not fill the host's own disk.
 func inFolders[T any](ctx context.Context, t *attempt, do func(backups.Folders) (T, error)) (T, error) {
-	return unlessHung(ctx, func() (none T, err error) {
+	return tasks.UnlessHung(ctx, func() (none T, err error) {
 		dir, err := t.p.Config.DumpTargets().OpenDir(t.plan.Directory)
 		if err != nil {
 			return none, err

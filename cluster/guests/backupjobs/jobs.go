@@ -222,30 +222,10 @@ func (j *Jobs) ByHand(ctx context.Context, guest, dir string, series bool) error
 
 // await waits for the end of a backup.
 func (j *Jobs) await(ctx context.Context, job *process.BackupJob) (backupplan.Backup, error) {
-	made, err := unlessHung(ctx, func() (process.BackupMade, error) { return job.Wait(ctx) })
+	made, err := tasks.UnlessHung(ctx, func() (process.BackupMade, error) { return job.Wait(ctx) })
 	return backupplan.Backup{
 		At: made.At.UTC().Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: job.Dir, Number: made.Number, Bytes: made.Bytes, Seconds: made.Took.Seconds(),
 	}, err
-}
-
-// unlessHung does something with a file system, and leaves it to itself when ctx ends: a file server may never answer.
-func unlessHung[T any](ctx context.Context, do func() (T, error)) (T, error) {
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
-	go func() {
-		value, err := do()
-		done <- result{value, err}
-	}()
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-ctx.Done():
-		var none T
-		return none, ctx.Err()
-	}
 }
 
 // StopHere stops the backup of a guest that this host makes. A planned one is not tried again before its next time.

@@ -57,7 +57,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 
 func TestNobodyWaitsForAFileSystemThatHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := unlessHung(ctx, func() (int, error) {
+	_, err := tasks.UnlessHung(ctx, func() (int, error) {
 		cancel()
 		<-t.Context().Done()
 		return 0, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -73,7 +74,7 @@ func (j *Jobs) AnswerDirectory(ctx context.Context, _ pki.Peer, body []byte) (an
 func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
 	ctx, cancel := context.WithTimeout(ctx, directoryTime)
 	defer cancel()
-	_, err := unlessHung(ctx, func() (any, error) {
+	_, err := tasks.UnlessHung(ctx, func() (any, error) {
 		if err := backupplan.CheckDirectory(dir); err != nil {
 			return nil, err
 		}

@@ -40,9 +40,9 @@ func (r room) over(s pact.Spec) (never, tight []string) {
 	const choose = "give the guest less, or choose other hosts"
 	switch memory := s.MemoryBytes; {
 	case r.TotalBytes > 0 && memory > r.TotalBytes:
-		never = append(never, fmt.Sprintf("the guest is to have %s of memory, and this host has %s: %s", size(memory), size(r.TotalBytes), choose))
+		never = append(never, fmt.Sprintf("the guest is to have %s of memory, and this host has %s: %s", Size(memory), Size(r.TotalBytes), choose))
 	case r.AvailableBytes > 0 && memory > r.MemoryBytes+r.AvailableBytes:
-		tight = append(tight, fmt.Sprintf("the guest is to have %s of memory, and %s are available now: where memory runs out, the kernel ends guests", size(memory), size(r.MemoryBytes+r.AvailableBytes)))
+		tight = append(tight, fmt.Sprintf("the guest is to have %s of memory, and %s are available now: where memory runs out, the kernel ends guests", Size(memory), Size(r.MemoryBytes+r.AvailableBytes)))
 	}
 	var disks, has uint64
 	for i, disk := range s.AllDisks() {
@@ -52,7 +52,7 @@ func (r room) over(s pact.Spec) (never, tight []string) {
 		}
 	}
 	if r.TotalBytes > 0 && disks > has+r.FreeBytes {
-		tight = append(tight, fmt.Sprintf("the guest's disks are to have %s, and %s are left for %s: the guest stands still when that is full", size(disks), size(has+r.FreeBytes), r.StateDir))
+		tight = append(tight, fmt.Sprintf("the guest's disks are to have %s, and %s are left for %s: the guest stands still when that is full", Size(disks), Size(has+r.FreeBytes), r.StateDir))
 	}
 	if r.CPUs > 0 && s.CPUs > r.CPUs {
 		tight = append(tight, fmt.Sprintf("the guest is to have %d processors, and this host has %d: it is slower than with %d", s.CPUs, r.CPUs, r.CPUs))
@@ -171,8 +171,8 @@ func (h *Hosts) Hinders(ctx context.Context, a pact.Assignment, host string) str
 	return host + ": " + strings.Join(there.Lacks, "; ")
 }
 
-// size is a number of bytes as people say it.
-func size(n uint64) string {
+// Size is a number of bytes as people say it.
+func Size(n uint64) string {
 	for _, unit := range []struct {
 		name  string
 		shift uint

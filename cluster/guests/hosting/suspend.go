@@ -32,7 +32,7 @@ func (r room) lacksForImage(s pact.Spec) string {
 	case !r.Suspends:
 		return "the guest's process there is of an earlier version, which can't save its memory: `pollux guest renew` replaces it"
 	case r.ImageBytes < need:
-		return fmt.Sprintf("the guest's memory may take %s, and %s are left beside its disks in %s: make room there", size(need), size(r.ImageBytes), r.StateDir)
+		return fmt.Sprintf("the guest's memory may take %s, and %s are left beside its disks in %s: make room there", Size(need), Size(r.ImageBytes), r.StateDir)
 	}
 	return ""
 }

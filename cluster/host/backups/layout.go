@@ -31,6 +31,7 @@ const (
 	headerBytes  = 104
 	formatIsNext = 0xe2792aca // the extension with the backing file's format
 	ownIsNext    = 0x706c7578 // ours, which others skip
+	aboutIsNext  = 0x706c7579 // ours, with the Description
 	inUse        = 1 << 63    // of an entry: nothing else refers to the cluster
 	isZero       = 1          // of an entry: the cluster has zeros, whatever the backing file has
 	place        = 0x00fffffffffffe00
@@ -66,6 +67,7 @@ type head struct {
 	disks               int    // that were copied as of the same moment
 	of                  digest // of the image before
 	root                digest // of the tables, and of this
+	about               string // the Description of the guest, as JSON; "": none
 }
 
 func tables(size int64) int {
@@ -93,6 +95,12 @@ func (h head) encode() []byte {
 	b = be.AppendUint32(b, 0)
 	b = append(b, h.of[:]...)
 	b = append(b, make([]byte, sha256.Size)...)
+	if h.about != "" {
+		b = be.AppendUint32(b, aboutIsNext)
+		b = be.AppendUint32(b, uint32(len(h.about)))
+		b = append(b, h.about...)
+		b = append(b, make([]byte, -len(b)&7)...)
+	}
 	if h.before != "" {
 		b = be.AppendUint32(b, formatIsNext)
 		b = be.AppendUint32(b, 5)
@@ -116,6 +124,9 @@ func decode(b []byte) (h head, err error) {
 		size: int64(be.Uint64(b[24:])), first: int64(be.Uint64(b[40:])), counts: int64(be.Uint64(b[48:])), countClusters: int(be.Uint32(b[56:])),
 		sums: int64(be.Uint64(b[ownAt:])), time: time.Unix(int64(be.Uint64(b[ownAt+8:])), 0), disks: int(be.Uint32(b[ownAt+16:])),
 		of: digest(b[rootAt-sha256.Size:]), root: digest(b[rootAt:]),
+	}
+	if next := b[ownAt+ownBytes:]; be.Uint32(next) == aboutIsNext {
+		h.about = string(next[8:][:min(be.Uint32(next[4:]), aboutMax)])
 	}
 	if at, n := be.Uint64(b[8:]), uint64(be.Uint32(b[16:])); at != 0 {
 		if at > ClusterBytes || n > ClusterBytes-at {

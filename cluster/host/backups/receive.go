@@ -31,7 +31,15 @@ func Receive(set *Set, conn *os.File) error {
 			err = set.WriteAt(disk, data, h.Offset)
 		case link.StreamZeros:
 			err = set.Zero(disk, h.Offset, h.Bytes)
+		case link.StreamNear:
+			if set.Near != nil {
+				set.Near()
+			}
+			err = r.Answer("", nil)
 		case link.StreamEnd:
+			if set.Past != nil {
+				set.Past()
+			}
 			var note string
 			if note, err = set.Finish(disk); err == nil {
 				err = r.Answer(note, nil)

@@ -24,6 +24,9 @@ type Set struct {
 	number int
 	disks  []*disk // nil: that one is left out
 	left   int     // so many are not whole yet
+	about  string  // Describe
+	// Near is called when the moment of the backup is near (link.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
+	Near, Past func()
 }
 
 type disk struct {
@@ -159,6 +162,7 @@ func (s *Set) Resize(number int, size int64) error {
 		}
 	}
 	d.writer = newWriter(d.file, size, base)
+	d.writer.about = s.about
 	return nil
 }
 

@@ -25,6 +25,7 @@ type writer struct {
 	// clusters are those of the disk that the image has. damage is what is wrong with the images before it.
 	clusters int64
 	damage   error
+	about    string // for its head
 }
 
 func newWriter(f *os.File, size int64, base *Chain) *writer {
@@ -168,7 +169,7 @@ func (w *writer) finish(now time.Time, disks int) error {
 	if err := w.put(); err != nil {
 		return err
 	}
-	h := head{size: w.size, time: now, disks: disks, first: w.end}
+	h := head{size: w.size, time: now, disks: disks, first: w.end, about: w.about}
 	if w.base != nil {
 		h.before, h.of = w.base.images[0].name, w.base.images[0].root
 	}

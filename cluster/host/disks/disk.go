@@ -3,7 +3,7 @@
 //
 // The disks themselves are the data plane's. This package makes their directory, reads the marks by which a host knows what its copy is worth,
 // and puts aside what no guest may use any more: the disks of a deleted guest, and an image in whose place a replica is filled. It deletes
-// nothing but what a trial has left, and saved memory that nobody will resume.
+// nothing but what a trial has left, saved memory that nobody will resume, and the disks that a restore replaces (Staged).
 package disks
 
 import (
@@ -128,6 +128,7 @@ func orMax(none bool, t pact.Term) pact.Term {
 // written is what this package needs of a mark (replica/mark.Mark).
 type written struct {
 	Format int       `json:"format"`
+	Guest  string    `json:"guest"`
 	State  string    `json:"state"`
 	Term   pact.Term `json:"term"`
 	Since  pact.Term `json:"since"`
@@ -191,16 +192,23 @@ func readNumber(dir, note string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if user, err := Group(dir); err != nil { // which is the guest's user, who may write there
+	if err := notPlanted(path, info); err != nil {
 		return 0, err
-	} else if st, ok := info.Sys().(*syscall.Stat_t); ok && user != 0 && st.Uid == user {
-		return 0, fmt.Errorf("%s was written by the guest's process, which has no reason to: take the guest for compromised, and look at the file before you remove it", path)
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}
 	return n, nil
+}
+
+// notPlanted refuses a file in a guest's directory that the guest's process has made.
+func notPlanted(path string, info fs.FileInfo) error {
+	user, err := Group(filepath.Dir(path)) // which is the guest's user, who may write there
+	if st, ok := info.Sys().(*syscall.Stat_t); err == nil && ok && user != 0 && st.Uid == user {
+		return fmt.Errorf("%s was written by the guest's process, which has no reason to: take the guest for compromised, and look at the file before you remove it", path)
+	}
+	return err
 }
 
 func writeNumber(dir, note string, n uint64) error {
@@ -223,10 +231,8 @@ func Group(path string) (uint32, error) {
 	return st.Gid, nil
 }
 
-// Prepare makes the directory of a guest's disks. What an earlier guest of the same name has left is put aside, never used. The disks that are
-// not there yet are made by the data plane.
-func Prepare(cfg *config.Config, a pact.Assignment) error {
-	dir := cfg.GuestDir(a.Guest)
+// makeDir makes dir the directory of a guest.
+func makeDir(cfg *config.Config, a pact.Assignment, dir string) error {
 	created, err := Created(dir)
 	if err != nil {
 		return fmt.Errorf("look whose disks are here: %w", err)
@@ -254,6 +260,16 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 			return fmt.Errorf("write the guest's directory: %w", err)
 		}
 	}
+	return nil
+}
+
+// Prepare makes the directory of a guest's disks. What an earlier guest of the same name has left is put aside, never used. The disks that are
+// not there yet are made by the data plane.
+func Prepare(cfg *config.Config, a pact.Assignment) error {
+	dir := cfg.GuestDir(a.Guest)
+	if err := makeDir(cfg, a, dir); err != nil {
+		return err
+	}
 	for i, d := range a.Spec.AllDisks() {
 		if err := clearPlace(Path(dir, a.Spec, i), d); err != nil {
 			return err
@@ -273,7 +289,7 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 		switch have, want := uint64(info.Size()), d.SizeBytes; {
 		case have > want:
 			return fmt.Errorf("%s has %d bytes, the guest's disk %d is to have %d: put a file of that size there", Path(dir, a.Spec, i), have, i, want)
-		case have < want && (d.ReadOnly || readMark(Path(dir, a.Spec, i)).State != "") && !slices.Contains(d.Grown, have):
+		case cutOff(Path(dir, a.Spec, i), d, have):
 			return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off; restore it", Path(dir, a.Spec, i), have, i, want)
 		case have < want:
 			// A disk that was made larger, an image that an operator has put there for the first start, or a file that was just being made.
@@ -283,6 +299,11 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 		}
 	}
 	return nil
+}
+
+// cutOff says whether a disk's file of a size has lost its end.
+func cutOff(path string, d pact.DiskSpec, have uint64) bool {
+	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
 }
 
 // clearPlace puts aside what an earlier disk of the same number has left in the place of one that the guest got later.

@@ -2,10 +2,7 @@ package keeper
 
 import (
 	"context"
-	"path/filepath"
-	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 )
 
@@ -14,26 +11,22 @@ import (
 func (k *Keeper) Backup(ctx context.Context, dir string, series bool) (*process.BackupJob, error) {
 	var job *process.BackupJob // nobody reads it if the order is given up: it may still be written then
 	err := k.do(ctx, func() error {
-		p, err := k.copyHolder()
+		p, err := k.CopyHolder()
 		if err != nil {
 			return err
 		}
 		a, _ := k.host.guest(k.Guest)
-		all := a.Spec.AllDisks()
-		names := make([]string, len(all))
-		for i, d := range all {
-			if !d.ReadOnly {
-				names[i] = k.Guest + "-" + filepath.Base(disks.Path("", a.Spec, i))
-			}
-		}
-		if !series {
-			job, err = p.Backup(dir, names, k.host.Config.DumpTargets())
+		names := Series(k.Guest, a.Spec)
+		if series {
+			job, err = p.BackupSeries(dir, names, Describe(k.host.cluster, a), k.host.Config.DumpTargets())
 			return err
 		}
 		for i, name := range names {
-			names[i] = strings.TrimSuffix(name, filepath.Ext(name))
+			if name != "" {
+				names[i] += ".raw"
+			}
 		}
-		job, err = p.BackupSeries(dir, names, k.host.Config.DumpTargets())
+		job, err = p.Backup(dir, names, k.host.Config.DumpTargets())
 		return err
 	})
 	if err != nil {
@@ -45,7 +38,7 @@ func (k *Keeper) Backup(ctx context.Context, dir string, series bool) (*process.
 // StopBackup has the process that holds this host's copy of the guest give up the backup that it makes.
 func (k *Keeper) StopBackup(ctx context.Context) error {
 	return k.do(ctx, func() error {
-		p, err := k.copyHolder()
+		p, err := k.CopyHolder()
 		if err != nil {
 			return err
 		}

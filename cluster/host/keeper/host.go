@@ -77,6 +77,8 @@ type Host struct {
 
 	busy sync.Map // keepers with living processes: few of thousands may have any
 
+	held sync.Map // why no process may start, by guest: Hold
+
 	forwarding sync.Mutex // processes are told assignments in the order of the log
 
 	ending atomic.Bool // ShutDown
@@ -154,9 +156,7 @@ func (h *Host) Keepers() []*Keeper {
 
 // Fails is why this host can't start processes of a guest, or why they end at once, where that has been so several times in a row; "": it is not.
 func (h *Host) Fails(guest string) string {
-	h.mu.Lock()
-	k := h.keepers[guest]
-	h.mu.Unlock()
+	k := h.kept(guest)
 	if k == nil {
 		return ""
 	}

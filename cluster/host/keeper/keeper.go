@@ -215,6 +215,8 @@ func (k *Keeper) take(ctx context.Context, e any) {
 		case e.after > 0:
 			k.stop.force = time.Now().Add(e.after)
 		}
+	case askQuiet:
+		e.answer <- !k.spawning && len(k.Processes()) == 0
 	case orderEnd:
 		k.ends = true
 	case orderRetry:
@@ -374,7 +376,9 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	if exists {
 		k.clearImages(a)
 	}
-	switch {
+	switch held := k.host.holds(k.Guest); {
+	case held != "" && (p.Spawn || p.Blocked != ""):
+		k.SetNote(held)
 	case p.Blocked != "":
 		k.SetNote(p.Blocked)
 	case p.Spawn:

@@ -97,7 +97,7 @@ func (k *Keeper) tellPrimary(o link.Order) error {
 
 // tellCopy passes an order on to the process that holds this host's copy of the guest.
 func (k *Keeper) tellCopy(o link.Order) error {
-	p, err := k.copyHolder()
+	p, err := k.CopyHolder()
 	if err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func (k *Keeper) tellCopy(o link.Order) error {
 	return nil
 }
 
-// copyHolder is the process that holds this host's copy of the guest.
-func (k *Keeper) copyHolder() (*process.Process, error) {
+// CopyHolder is the process that holds this host's copy of the guest.
+func (k *Keeper) CopyHolder() (*process.Process, error) {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() {
 		return nil, errors.New("the guest does not run")
@@ -127,7 +127,7 @@ func (k *Keeper) copyHolder() (*process.Process, error) {
 
 // breakProcess has the process that holds this host's copy of the guest fail.
 func (k *Keeper) breakProcess(f link.ProcessFault) error {
-	p, err := k.copyHolder()
+	p, err := k.CopyHolder()
 	if err != nil {
 		return err
 	}

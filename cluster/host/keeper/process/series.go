@@ -18,7 +18,7 @@ var ErrNoSeries = errors.New("the guest's process is of an earlier version, whic
 
 // BackupSeries has the process tell what its disks hold, and writes the next backup of a series in a directory. names are those of the disks' series; "":
 // that disk is left out.
-func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targets) (*BackupJob, error) {
+func (p *Process) BackupSeries(dir string, names []string, about backups.Description, targets hostfile.Targets) (*BackupJob, error) {
 	if !p.Follows(link.BackupStreams) {
 		return nil, ErrNoSeries
 	}
@@ -31,6 +31,9 @@ func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targ
 		set, err := backups.Begin(root, names)
 		if err != nil {
 			return nil, fmt.Errorf("make the files of the backup: %w", err)
+		}
+		if err := set.Describe(about); err != nil {
+			return nil, errors.Join(err, set.Close())
 		}
 		mine, orders, err := connect(names)
 		if err != nil {

@@ -23,7 +23,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &link.Hello{Follows: []string{link.OrderBackup}},
 	}
 	order := func() error {
-		_, err := p.BackupSeries(dir, []string{"g-disk0", "", "g-vars"}, hostfile.Targets{Dirs: []string{dir}})
+		_, err := p.BackupSeries(dir, []string{"g-disk0", "", "g-vars"}, backups.Description{}, hostfile.Targets{Dirs: []string{dir}})
 		return err
 	}
 	if err := order(); !errors.Is(err, ErrNoSeries) {

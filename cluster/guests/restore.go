@@ -1,0 +1,324 @@
+package guests
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// lookTime is how long a host has to say what a backup holds. It reads all of its tables.
+const lookTime = 25 * time.Second
+
+// restoreLevel is that of the command that ends a restore. Hosts below it know none of these orders.
+var restoreLevel = pact.RestoreDisks.Level()
+
+// Restores plans restores, clones and snapshots, and gives them to the hosts that carry them out.
+type Restores struct {
+	p    Parts
+	desk *restores.Desk
+}
+
+// NewRestores makes Restores.
+func NewRestores(p Parts, desk *restores.Desk) *Restores { return &Restores{p, desk} }
+
+// Wish is a job as an operator asks for it.
+type Wish struct {
+	restores.Order        // without ID, Created, Term and Spec
+	Host           string // that is to do it; "": whichever can
+	// Hosts and Bridge are those of a new guest; empty: those of the original.
+	Hosts  []string
+	Bridge string
+}
+
+// Plan is a job that nothing speaks against. The Spec of a new guest has yet to be checked like any other.
+type Plan struct {
+	restores.Order
+	Host  string
+	Found restores.Found
+	Room  restores.Room // in which it takes Found.DataBytes
+	// GivenUp is what is lost by it, for people.
+	GivenUp []string
+	// Elsewhere says why other hosts have no such backup, or have not said so. One of them may have a newer one.
+	Elsewhere []string
+}
+
+func refuse(err error) error { return fmt.Errorf("%w: %w", refusal.ErrRefused, err) }
+
+// Plan finds the host for a job and what it would do there. Nothing changes.
+func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
+	if err := w.Check(); err != nil {
+		return p, err
+	}
+	if level, behind := r.p.Node.Level(); level < restoreLevel {
+		return p, refuse(fmt.Errorf("not all members understand this yet: upgrade %s first", strings.Join(behind, ", ")))
+	}
+	a, err := r.p.Node.Find(w.Guest)
+	isNew := errors.Is(err, refusal.ErrNoGuest) && (w.Kind == hostinfo.JobRestore || w.Kind == hostinfo.JobClone)
+	switch {
+	case err != nil && !isNew:
+		return p, err
+	case !isNew && (w.Guest != w.From.Guest || w.Kind == hostinfo.JobClone):
+		return p, fmt.Errorf("%w: %q", refusal.ErrExists, w.Guest)
+	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
+		return p, refuse(errors.New("a guest that exists keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
+	case !isNew && w.Kind != hostinfo.JobSnapshot:
+		if why := a.MayRestore(cmp.Or(w.Host, a.CurrentDisk.Host)); why != "" {
+			return p, refuse(errors.New(why))
+		}
+	}
+	reports := r.p.Reports.All(ctx, peers.AnswerTime)
+	if j, busy := running(reports, w.Guest); busy {
+		return p, refuse(restores.Busy(j))
+	}
+	hosts, err := r.candidates(w, a, reports)
+	if err != nil {
+		return p, err
+	}
+	p.Order = w.Order
+	if err := r.look(ctx, &p, hosts); err != nil {
+		return p, err
+	}
+	p.ID, p.Created, p.Term, p.From.Backup, p.Room = consensus.NewID(), a.Created, a.Term, p.Found.Backup, p.Found.Restores
+	switch {
+	case w.Kind == hostinfo.JobSnapshot:
+		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot)
+	case isNew:
+		err = r.planNew(&p, w)
+	default:
+		err = planOver(&p, a)
+	}
+	if err != nil {
+		return p, refuse(err)
+	}
+	if err := p.Room.Takes(p.Found.DataBytes); err != nil {
+		return p, refuse(fmt.Errorf("%s: %w", p.Host, err))
+	}
+	if w.Start {
+		return p, r.p.worked(p.Host)
+	}
+	return p, nil
+}
+
+// planOver is about a guest that gets other disks.
+func planOver(p *Plan, a pact.Assignment) error {
+	if why := a.MayRestore(p.Host); why != "" {
+		return errors.New(why)
+	}
+	notes, err := p.Found.Fits(a.Spec)
+	lost := fmt.Sprintf("all that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
+	p.GivenUp = append([]string{lost}, notes...)
+	if a.Suspended.Stands() {
+		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too: it will boot")
+	}
+	return err
+}
+
+// planNew is about a guest that is made.
+func (r *Restores) planNew(p *Plan, w Wish) error {
+	hosts := w.Hosts
+	if len(hosts) == 0 && p.Found.Description != nil {
+		hosts = newHosts(p.Host, p.Found.Description.Spec.Hosts, NewRegister(r.p).hosts())
+	} else if len(hosts) > 0 && !slices.Contains(hosts, p.Host) {
+		return fmt.Errorf("the disks are on %s, which has to be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
+	}
+	n := restores.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
+	s, err := p.Found.Spec(n, func(guest string) bool { _, exists := r.p.Node.Guest(guest); return exists })
+	for i := range s.Nets {
+		s.Nets[i].Pulled = s.Nets[i].Pulled || w.Isolated
+	}
+	p.Spec = &s
+	return err
+}
+
+// newHosts are as many hosts as a guest had: the one with its disks, those of its own that this cluster has, and others.
+func newHosts(first string, had, all []string) []string {
+	hosts := []string{first}
+	for _, h := range slices.Concat(had, all) {
+		if len(hosts) < len(had) && slices.Contains(all, h) && !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
+}
+
+func without(hosts []string, host string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })
+}
+
+// candidates are the hosts that may have what a job is to copy, the best first. a is the guest that the job is for; zero: it is new.
+func (r *Restores) candidates(w Wish, a pact.Assignment, reports map[string]peers.HostInfo) ([]string, error) {
+	if w.From.Directory != "" {
+		switch {
+		case w.Host != "":
+			return []string{w.Host}, nil
+		case a.Guest != "":
+			return append([]string{a.CurrentDisk.Host}, without(a.Spec.Hosts, a.CurrentDisk.Host)...), nil
+		case len(w.Hosts) > 0:
+			return w.Hosts, nil
+		}
+		return NewRegister(r.p).hosts(), nil
+	}
+	of, err := r.p.Node.Find(w.From.Guest)
+	if err != nil {
+		return nil, err
+	}
+	host := cmp.Or(w.Host, of.CurrentDisk.Host)
+	switch {
+	case w.From.Snapshot != "":
+		host, err = holder(reports, of, w.From.Snapshot, w.Host)
+	case !of.Spec.KeepsState():
+		err = refuse(errors.New("the guest has no disk that it writes to"))
+	case of.Runs():
+		host, err = copyOn(of, w.Host)
+	}
+	return []string{host}, err
+}
+
+// look asks hosts what an origin holds, and chooses the one with the newest. Backups follow the replica from host to host.
+func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	o := p.Order
+	o.Kind = restores.Look
+	found, errs := make([]restores.Found, len(hosts)), make([]error, len(hosts))
+	var wg sync.WaitGroup
+	for i, h := range hosts {
+		wg.Go(func() {
+			if errs[i] = refusal.ErrUnreachable; r.p.tells(h) {
+				found[i], errs[i] = r.desk.Give(ctx, h, o)
+			}
+		})
+	}
+	wg.Wait()
+	var why []string
+	for i, h := range hosts {
+		if errs[i] != nil {
+			why = append(why, h+": "+strings.TrimPrefix(errs[i].Error(), refusal.ErrRefused.Error()+": "))
+		} else if p.Host == "" || found[i].Time.After(p.Found.Time) {
+			p.Host, p.Found = h, found[i]
+		}
+	}
+	if p.Host == "" {
+		return refuse(errors.New(strings.Join(why, "; ")))
+	}
+	p.Elsewhere = why
+	return nil
+}
+
+// Begin has a job carried out. It does not wait for it: its host's report tells.
+func (r *Restores) Begin(ctx context.Context, p Plan) error {
+	detail := p.Detail()
+	if detail["host"] = p.Host; len(p.GivenUp) > 0 {
+		detail["given_up"] = p.GivenUp
+	}
+	if err := r.p.Log.Record(ctx, p.Operator, p.Guest, p.Kind, detail); err != nil {
+		return err
+	}
+	return r.give(ctx, p.Host, p.Order)
+}
+
+func (r *Restores) give(ctx context.Context, host string, o restores.Order) error {
+	o.Operator = operators.Name(o.Operator)
+	if _, err := r.desk.Give(ctx, host, o); err != nil {
+		return fmt.Errorf("give the order to %s: %w", host, err)
+	}
+	return nil
+}
+
+// running finds the job that is under way for a guest.
+func running(reports map[string]peers.HostInfo, guest string) (hostinfo.DiskJob, bool) {
+	for _, info := range reports {
+		for _, j := range info.DiskJobs {
+			if j.Guest == guest && !j.Done {
+				return j, true
+			}
+		}
+	}
+	return hostinfo.DiskJob{}, false
+}
+
+// CheckIdle refuses to start a guest that is being restored. Where its host does not say so, the start ends that restore.
+func (r *Restores) CheckIdle(ctx context.Context, guest string) error {
+	a, _ := r.p.Node.Guest(guest)
+	if a.Runs() {
+		return nil
+	}
+	for _, h := range a.Spec.Hosts {
+		if !r.p.tells(h) {
+			continue
+		}
+		info, _ := r.p.Reports.Of(ctx, h, peers.AnswerTime)
+		if j, busy := running(map[string]peers.HostInfo{h: info}, a.Guest); busy && j.Kind != hostinfo.JobSnapshot {
+			return refuse(restores.Busy(j))
+		}
+	}
+	return nil
+}
+
+// Cancel stops the job of a guest, which need not exist yet, and returns it.
+func (r *Restores) Cancel(ctx context.Context, guest, operator string) (hostinfo.DiskJob, error) {
+	j, busy := running(r.p.Reports.All(ctx, peers.AnswerTime), guest)
+	if !busy {
+		return j, refuse(fmt.Errorf("no host tells of a restore, clone or snapshot that is under way for %s", plain.Shell(guest)))
+	}
+	r.p.Log.RecordAnyway(ctx, operator, guest, restores.Cancel, map[string]any{"job": j.Kind, "host": j.Host})
+	return j, r.give(ctx, j.Host, restores.Order{Kind: restores.Cancel, Guest: guest, From: restores.Origin{Guest: guest}, Operator: operator})
+}
+
+// snapshotsOf are a guest's snapshots on the hosts that answer.
+func snapshotsOf(reports map[string]peers.HostInfo, a pact.Assignment) (all []hostinfo.Snapshot) {
+	for _, info := range reports {
+		all = append(all, hostinfo.SnapshotsOf(info.Snapshots, a.Guest, a.Created)...)
+	}
+	return all
+}
+
+// holder is the host that has a guest's snapshot. host is the one that an operator has named, if any.
+func holder(reports map[string]peers.HostInfo, a pact.Assignment, name, host string) (string, error) {
+	found := slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return n.Name != name || host != "" && n.Host != host })
+	switch {
+	case len(found) == 1:
+		return found[0].Host, nil
+	case len(found) > 1:
+		return "", refuse(fmt.Errorf("both %s and %s have a snapshot %s: name the host", found[0].Host, found[1].Host, plain.Shell(name)))
+	}
+	why := fmt.Sprintf("the guest has no snapshot %s", plain.Shell(name))
+	if host != "" {
+		why += " on " + plain.Shell(host)
+	}
+	for _, h := range a.Spec.Hosts {
+		if _, answers := reports[h]; !answers {
+			why += fmt.Sprintf(", unless %s has it, which does not answer", h)
+		}
+	}
+	return "", refuse(errors.New(why))
+}
+
+// DeleteSnapshot deletes a snapshot.
+func (r *Restores) DeleteSnapshot(ctx context.Context, guest, name, host, operator string) error {
+	a, err := r.p.Node.Find(guest)
+	if err != nil {
+		return err
+	}
+	if host, err = holder(r.p.Reports.All(ctx, peers.AnswerTime), a, name, host); err != nil {
+		return err
+	}
+	if err := r.p.Log.Record(ctx, operator, guest, restores.Forget, map[string]any{"snapshot": name, "host": host}); err != nil {
+		return err
+	}
+	return r.give(ctx, host, restores.Order{Kind: restores.Forget, Guest: guest, From: restores.Origin{Guest: guest, Snapshot: name}, Operator: operator})
+}

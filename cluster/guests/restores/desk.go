@@ -1,0 +1,191 @@
+// Package restores has a host restore a guest's disks, clone a guest, and make and delete snapshots. All of these copy the disks of one moment:
+//
+//	from   a backup in a directory, a snapshot, a guest that is stopped, a guest that runs (by a backup that is thrown away afterwards)
+//	to     a guest that is stopped, a new guest (restore.go), a snapshot (snapshot.go)
+//
+// Each is a job that goes on beside the order. Which host does it, and with which new guest, package guests decides.
+//
+// Invariants. A guest's disks are touched only after the cluster has decided for the new ones, which are whole and durable by then
+// (disks.Staged). No job leaves a lock: the next daemon ends what was decided, and throws the rest away. A job stops before its file system is full.
+package restores
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/agents"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+// Call is what members call each other with.
+const Call = "disk-job"
+
+// What an Order wants beside the jobs of package hostinfo.
+const (
+	Look   = "look"            // what the origin holds; nothing changes
+	Cancel = "cancel-disk-job" // the guest's job
+	Forget = "delete-snapshot"
+)
+
+// Origin says which disks of a guest are meant. Without Directory and Snapshot they are those that it has now.
+type Origin struct {
+	Guest     string `json:"guest"`
+	Directory string `json:"directory,omitempty"`
+	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0: the newest
+	Snapshot  string `json:"snapshot,omitempty"`
+}
+
+// Order is an operator's, to the host that has to carry it out.
+type Order struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id,omitempty"` // of the job
+	From Origin `json:"from"`
+	// Guest gets the disks, or the snapshot. Created and Term say how the operator has found it.
+	Guest   string    `json:"guest"`
+	Created uint64    `json:"created,omitempty"`
+	Term    pact.Term `json:"term,omitempty"`
+	// Spec is that of a guest that is made when its disks are whole.
+	Spec     *pact.Spec `json:"spec,omitempty"`
+	Isolated bool       `json:"isolated,omitempty"`
+	Start    bool       `json:"start,omitempty"`
+	// Snapshot is the name of a new one, and the next three are about it.
+	Snapshot string        `json:"snapshot,omitempty"`
+	Note     string        `json:"note,omitempty"`
+	Keep     time.Duration `json:"keep,omitempty"`
+	NoFreeze bool          `json:"no_freeze,omitempty"`
+
+	Operator string         `json:"operator,omitempty"`
+	Signed   *access.Signed `json:"signed,omitempty"`
+}
+
+// Detail is what the event log has of the order.
+func (o Order) Detail() map[string]any {
+	detail := map[string]any{"from": o.From}
+	if o.Spec != nil {
+		detail["hosts"], detail["memory_bytes"], detail["cpus"] = o.Spec.Hosts, o.Spec.MemoryBytes, o.Spec.CPUs
+	}
+	if o.Snapshot != "" {
+		detail["snapshot"] = o.Snapshot
+	}
+	if o.Isolated {
+		detail["isolated"] = true
+	}
+	return detail
+}
+
+// Parts are what a Desk gets from its daemon.
+type Parts struct {
+	Config     *config.Config
+	Role       pki.Role // the daemon's own
+	Cluster    string   // its ID
+	Logger     *zap.Logger
+	Tasks      *tasks.Group
+	Node       *consensus.Node
+	Keepers    *keeper.Host
+	Agents     *agents.Agents
+	Peers      *peers.Client
+	Records    *records.Recorder
+	Log        *operators.Log
+	Signatures *operators.Signatures
+}
+
+// Desk takes orders for all hosts, and carries out those for this one.
+type Desk struct {
+	p     Parts
+	shelf *snapshots.Shelf
+
+	mu   sync.Mutex
+	jobs map[string]*job // the last one of each guest
+}
+
+// New makes a Desk, which takes up what an earlier daemon has left. That comes before any guest's process is started.
+func New(p Parts) *Desk {
+	d := &Desk{p: p, jobs: map[string]*job{}}
+	var err error
+	if d.shelf, err = snapshots.Open(p.Config.Name, p.Config.StateDir); err != nil {
+		d.fault("snapshots can't be read, and are not listed", err)
+	}
+	d.resume()
+	p.Tasks.Begin(d.tend)
+	return d
+}
+
+// Give brings an order to a host. It returns when a job has begun. Of Look, the answer is what was found.
+func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err error) {
+	if host == d.p.Config.Name {
+		return d.obey(ctx, o)
+	}
+	o.Signed = d.p.Signatures.Sign(ctx, host, Call, o)
+	send := d.p.Peers.Tell
+	if o.Kind == Look {
+		send = d.p.Peers.Ask
+	}
+	err = send(ctx, host, Call, o, &f)
+	return f, err
+}
+
+// Answer carries out an order that another member passes on.
+func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	var o Order
+	if err := json.Unmarshal(body, &o); err != nil {
+		return nil, fmt.Errorf("%w: an order that can't be read: %w", refusal.ErrRefused, err)
+	}
+	g, err := operators.Check(d.p.Signatures, from, Call, o.Operator, o.Signed, &o, func(Order) []access.Role { return []access.Role{access.Administrator} })
+	if err != nil {
+		return nil, err
+	}
+	if o.Kind != Look {
+		if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
+			return nil, err
+		}
+	}
+	o.Operator = g.Actor()
+	return d.obey(ctx, o)
+}
+
+func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
+	if d.p.Role != pki.RoleHost {
+		return Found{}, refusal.ErrNoGuests
+	}
+	if err := o.Check(); err != nil {
+		return Found{}, err
+	}
+	if o.Created != 0 {
+		if err := d.p.Node.WaitApplied(ctx, o.Created); err != nil {
+			return Found{}, refusal.Behind(err)
+		}
+		if err := d.p.Node.WaitTerm(ctx, o.Guest, o.Term); err != nil {
+			return Found{}, refusal.Behind(err)
+		}
+	}
+	switch o.Kind {
+	case Look:
+		return d.look(ctx, o.From)
+	case Cancel:
+		return Found{}, d.cancel(o.Guest)
+	case Forget:
+		return Found{}, d.forget(o)
+	case hostinfo.JobSnapshot:
+		return Found{}, d.begin(o, d.snapshot)
+	case hostinfo.JobRestore, hostinfo.JobRevert, hostinfo.JobClone:
+		return Found{}, d.begin(o, d.restore)
+	}
+	return Found{}, refusal.NoOrder(o.Kind)
+}

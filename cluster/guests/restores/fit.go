@@ -1,0 +1,177 @@
+package restores
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/mac"
+	"github.com/pollux-ha/pollux/cluster/base/names"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// Limits of a snapshot's note, in bytes, and of how long it is kept.
+const (
+	MaxNote = 200
+	MaxKeep = 3660 * 24 * time.Hour
+)
+
+// Check says what is wrong with the form of an order. Its names become parts of paths.
+func (o Order) Check() error {
+	var errs []error
+	for _, guest := range slices.Compact([]string{o.From.Guest, o.Guest}) {
+		if !pact.ValidGuestName(guest) {
+			errs = append(errs, names.Guest(guest))
+		}
+	}
+	if o.From.Snapshot != "" {
+		errs = append(errs, names.Snapshot(o.From.Snapshot))
+	}
+	if o.Kind == hostinfo.JobSnapshot {
+		errs = append(errs, names.Snapshot(o.Snapshot))
+	}
+	if dir := o.From.Directory; dir != "" && (!filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil) {
+		errs = append(errs, fmt.Errorf("%s is no clean absolute path of a directory on a host", plain.Shell(dir)))
+	}
+	if o.From.Backup < 0 {
+		errs = append(errs, errors.New("backups have numbers from 1 on"))
+	}
+	if len(o.Note) > MaxNote {
+		errs = append(errs, fmt.Errorf("the note has %d bytes, and %d are possible", len(o.Note), MaxNote))
+	}
+	if o.Keep < 0 || o.Keep > MaxKeep {
+		errs = append(errs, fmt.Errorf("a snapshot can be kept for up to %d days, or until it is deleted", MaxKeep/(24*time.Hour)))
+	}
+	if o.ID != "" && !pact.ValidGuestName(o.ID) {
+		errs = append(errs, errors.New("the job's ID is no name"))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	}
+	return nil
+}
+
+// Found is what an Origin holds on a host.
+type Found struct {
+	Backup      int                  `json:"backup,omitempty"` // its number
+	Time        time.Time            `json:"time,omitzero"`    // zero: the guest's present disks
+	Description *backups.Description `json:"description,omitempty"`
+	Disks       map[string]uint64    `json:"disks,omitempty"` // their sizes, by disks.Name
+	DataBytes   uint64               `json:"data_bytes,omitempty"`
+	// Restores and Snapshots are the room that the host has for each.
+	Restores  Room `json:"restores"`
+	Snapshots Room `json:"snapshots"`
+}
+
+// Fits says why a guest can't get these disks. notes say what is different from what one may expect.
+func (f Found) Fits(s pact.Spec) (notes []string, err error) {
+	var then []pact.DiskSpec
+	if f.Description != nil {
+		then = f.Description.Spec.Disks
+	}
+	has := map[string]bool{}
+	for i, d := range s.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		name := disks.Name(s, i)
+		has[name] = true
+		now, _ := d.Blocks()
+		switch size, found := f.Disks[name]; {
+		case !found && i == len(s.Disks):
+			return nil, errors.New("the guest boots by firmware, and these disks are of one that did not: restore them as a new guest")
+		case !found:
+			notes = append(notes, fmt.Sprintf("disk %d is not among them, and will be empty", i))
+		case size > d.SizeBytes:
+			return nil, fmt.Errorf("%s had %d bytes, and has %d now: make it larger with `pollux guest set`, or restore the disks as a new guest", name, size, d.SizeBytes)
+		case i < min(len(then), len(s.Disks)) && logical(then[i]) != now:
+			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", i, logical(then[i]), now)
+		case size < d.SizeBytes:
+			notes = append(notes, fmt.Sprintf("disk %d has grown since, and stays so large: its last %s will be empty", i, hosting.Size(d.SizeBytes-size)))
+		}
+	}
+	for name := range f.Disks {
+		if !has[name] {
+			return nil, fmt.Errorf("the guest had a %s that it wrote to, and has none now: add one with `pollux guest set`, or restore the disks as a new guest", name)
+		}
+	}
+	return notes, nil
+}
+
+func logical(d pact.DiskSpec) uint32 {
+	size, _ := d.Blocks()
+	return size
+}
+
+// Newcomer is what an operator wants of a guest that is made of a Found.
+type Newcomer struct {
+	// Same says that it is the same machine to the world, with its UUID and addresses.
+	Same   bool
+	Hosts  []string // the first has its disks
+	Bridge string   // of all its cards; "": those of the original
+}
+
+// Spec is that of a new guest for these disks. exists says whether the cluster has a guest of a name.
+func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, error) {
+	if f.Description == nil {
+		return pact.Spec{}, errors.New("the backup is from before backups said what their guest is made of: make the guest with `pollux guest create`, and restore onto it")
+	}
+	s := f.Description.Spec.Clone()
+	s.Hosts = n.Hosts
+	s.CPU.Model = ""                           // it is chosen for these hosts
+	s.CDROM = pact.CDROM{Drive: s.CDROM.Drive} // the medium is no part of a backup
+	s.StartAfter = slices.DeleteFunc(s.StartAfter, func(guest string) bool { return !exists(guest) })
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		d.Grown, d.Since, d.SizeBytes = nil, 0, max(d.SizeBytes, f.Disks[disks.Name(s, i)]) // it may have grown while the backup began
+	}
+	if s.Identity.UUID = f.Description.UUID; !n.Same {
+		s.Identity.UUID, s.Identity.Serial, s.Identity.BoardSerial, s.Identity.ChassisSerial = "", "", "", ""
+	}
+	for i := range s.Nets {
+		if !n.Same {
+			s.Nets[i].MAC = mac.New().String()
+		}
+		if n.Bridge != "" {
+			s.Nets[i].Bridge = n.Bridge
+		}
+	}
+	return s, nil
+}
+
+// Room is that of a file system.
+type Room struct {
+	Path       string `json:"path"`
+	FreeBytes  uint64 `json:"free_bytes"`
+	TotalBytes uint64 `json:"total_bytes"`
+}
+
+// spared is what no job takes of a file system: guests, whose disks are sparse, stand still when it is full.
+func (r Room) spared() uint64 {
+	return min(max(r.TotalBytes/20, 2*hostinfo.LittleRoom), r.TotalBytes/5, 10<<30)
+}
+
+// Takes says why so many more bytes are too much.
+func (r Room) Takes(bytes uint64) error {
+	if r.FreeBytes >= bytes+r.spared() {
+		return nil
+	}
+	need := ""
+	if bytes > 0 {
+		need = fmt.Sprintf("about %s are needed, ", hosting.Size(bytes))
+	}
+	return fmt.Errorf("%s%s are free in %s, and %s are left to the guests: make room, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(r.spared()))
+}
+
+// Busy says that something has to wait for a job.
+func Busy(j hostinfo.DiskJob) error {
+	return fmt.Errorf("a %s of %s is under way on %s: wait for it, or order `pollux guest cancel %s`", j.Kind, j.Guest, j.Host, plain.Shell(j.Guest))
+}

@@ -1,0 +1,135 @@
+package restores
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+func found() Found {
+	return Found{Disks: map[string]uint64{"disk0": 2 << 20, "vars": pact.FirmwareBytes}, Description: &backups.Description{UUID: "the uuid", Spec: pact.Spec{
+		Hosts: []string{"x", "y"}, Firmware: pact.FirmwareUEFI, MemoryBytes: 1 << 30, CPUs: 2, StartAfter: []string{"db", "gone"},
+		Disks: []pact.DiskSpec{{SizeBytes: 2 << 20, Grown: []uint64{1 << 20}, Since: 4}},
+		Nets:  []pact.NetSpec{{MAC: "02:00:00:00:00:01", Bridge: "lan"}},
+		CPU:   pact.CPUSpec{Policy: "pair", Model: "of others"}, CDROM: pact.CDROM{Drive: true, Medium: "/srv/a.iso"}, Identity: pact.Identity{Serial: "17", Product: "p"},
+	}}}
+}
+
+// verdict fails the test unless an error has the wanted words; "": there is to be none.
+func verdict(t *testing.T, what string, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		t.Errorf("%s: %v; want %q", what, err, want)
+	}
+}
+
+func TestDisksFitAGuestThatHasChanged(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change       func(*pact.Spec)
+		note, refuse string
+	}{
+		"as it was":      {change: func(*pact.Spec) {}},
+		"more memory":    {change: func(s *pact.Spec) { s.MemoryBytes *= 2 }},
+		"grown":          {change: func(s *pact.Spec) { s.Disks[0].SizeBytes = 5 << 20 }, note: "its last 3 MiB will be empty"},
+		"one more":       {change: func(s *pact.Spec) { s.Disks = append(s.Disks, s.Disks[0]) }, note: "disk 1 is not among them"},
+		"a read-only":    {change: func(s *pact.Spec) { s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: 512, ReadOnly: true}) }},
+		"smaller":        {change: func(s *pact.Spec) { s.Disks[0].SizeBytes = 1 << 20 }, refuse: "make it larger"},
+		"removed":        {change: func(s *pact.Spec) { s.Disks = nil }, refuse: "had a disk0"},
+		"no firmware":    {change: func(s *pact.Spec) { s.Firmware = "" }, refuse: "had a vars"},
+		"other sectors":  {change: func(s *pact.Spec) { s.Disks[0].LogicalBlock = 4096 }, refuse: "sectors of 512"},
+		"read-only now ": {change: func(s *pact.Spec) { s.Disks[0].ReadOnly = true }, refuse: "had a disk0"},
+	} {
+		f := found()
+		s := f.Description.Spec.Clone()
+		tc.change(&s)
+		notes, err := f.Fits(s)
+		verdict(t, name, err, tc.refuse)
+		if all := strings.Join(notes, "; "); (all == "") != (tc.note == "") || !strings.Contains(all, tc.note) {
+			t.Errorf("%s: %q", name, notes)
+		}
+	}
+	f := found()
+	s := f.Description.Spec
+	f.Description = nil
+	_, err := f.Fits(s)
+	verdict(t, "a backup without a description", err, "")
+	delete(f.Disks, "vars")
+	_, err = f.Fits(s)
+	verdict(t, "a backup without variables", err, "boots by firmware")
+	_, err = f.Spec(Newcomer{}, nil)
+	verdict(t, "a new guest without a description", err, "pollux guest create")
+}
+
+func TestSpecOfANewGuest(t *testing.T) {
+	f, exists := found(), func(guest string) bool { return guest == "db" }
+	f.Disks["disk0"] = 3 << 20
+	same, err := f.Spec(Newcomer{Same: true, Hosts: []string{"a"}}, exists)
+	want := found().Description.Spec
+	want.Hosts, want.StartAfter, want.Disks = []string{"a"}, []string{"db"}, []pact.DiskSpec{{SizeBytes: 3 << 20}}
+	want.CPU.Model, want.CDROM.Medium, want.Identity.UUID = "", "", "the uuid"
+	if err != nil || fmt.Sprint(same) != fmt.Sprint(want) {
+		t.Errorf("%+v, %v; want %+v", same, err, want)
+	}
+	f.Description.Spec.Identity.UUID = "the uuid"
+	other, err := f.Spec(Newcomer{Hosts: []string{"a"}, Bridge: "test"}, exists)
+	if err != nil || other.Identity != (pact.Identity{Product: "p"}) || other.Nets[0].MAC == want.Nets[0].MAC || other.Nets[0].Bridge != "test" || other.Validate() != nil {
+		t.Errorf("%+v, %v", other, err)
+	}
+}
+
+func TestRoomIsLeftToTheGuests(t *testing.T) {
+	const gib = 1 << 30
+	for _, tc := range []struct {
+		total, free, need uint64
+		refuse            string
+	}{
+		{100 * gib, 15 * gib, 10 * gib, ""},
+		{100 * gib, 15 * gib, 10*gib + 1, "about 10 GiB are needed, 15 GiB are free in /x, and 5 GiB are left to the guests"},
+		{100 * gib, 4 * gib, 0, "4 GiB are free"},
+		{9000 * gib, 11 * gib, gib, ""},
+		{gib, 127 << 20, 0, "128 MiB are left"},
+		{100 << 20, 21 << 20, 1 << 20, ""},
+	} {
+		verdict(t, fmt.Sprint(tc), Room{"/x", tc.free, tc.total}.Takes(tc.need), tc.refuse)
+	}
+}
+
+func TestFormOfAnOrder(t *testing.T) {
+	for want, change := range map[string]func(*Order){
+		"":                  func(*Order) {},
+		"a guest's name":    func(o *Order) { o.Guest = "../g" },
+		"a snapshot's name": func(o *Order) { o.Snapshot = ".." },
+		"is missing":        func(o *Order) { o.Snapshot = "" },
+		"no clean absolute": func(o *Order) { o.From.Directory = "backup" },
+		"from 1 on":         func(o *Order) { o.From.Backup = -1 },
+		"the note has 201":  func(o *Order) { o.Note += "x" },
+		"up to 3660 days":   func(o *Order) { o.Keep++ },
+		"ID":                func(o *Order) { o.ID = "a/b" },
+	} {
+		o := Order{Kind: hostinfo.JobSnapshot, Guest: "g", From: Origin{Guest: "g"}, Snapshot: "v1.2_b", Note: strings.Repeat("x", MaxNote), Keep: MaxKeep}
+		change(&o)
+		verdict(t, want, o.Check(), want)
+	}
+	full := make([]hostinfo.Snapshot, snapshots.Most)
+	for i := range full {
+		full[i] = hostinfo.Snapshot{Name: fmt.Sprint(i), Host: "a"}
+	}
+	verdict(t, "on another host", MayAdd(full, "b", "x"), "")
+	verdict(t, "a name that is taken", MayAdd(full, "b", "3"), "already, on a")
+	verdict(t, "too many", MayAdd(full, "a", "x"), "as many as can be")
+}
+
+// A job ends when the room does.
+func TestAJobIsStoppedInTime(t *testing.T) {
+	ctx, stop := context.WithCancelCause(t.Context())
+	j := &job{stop: stop}
+	defer j.watch(ctx, func() error { return Room{TotalBytes: 1 << 30}.Takes(0) })()
+	<-ctx.Done()
+	verdict(t, "its commit", j.commit(ctx), "make room")
+}

@@ -1,0 +1,195 @@
+package restores
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+)
+
+const (
+	// remembered is for how long a job is told of after its end.
+	remembered = time.Hour
+	// watchEvery is how often a job looks whether it still makes sense, and whether there is room.
+	watchEvery = 100 * time.Millisecond
+)
+
+var errCancelled = errors.New("it was cancelled")
+
+// job is a hostinfo.DiskJob under way.
+type job struct {
+	Order
+	stop context.CancelCauseFunc
+
+	mu    sync.Mutex
+	told  hostinfo.DiskJob
+	ended time.Time
+}
+
+func (j *job) set(change func(*hostinfo.DiskJob)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !j.told.Done { // what was left behind on a file system that hung may wake up
+		change(&j.told)
+	}
+}
+
+// step says what the job does from now on.
+func (j *job) step(text string) {
+	j.set(func(t *hostinfo.DiskJob) { t.Step, t.Bytes, t.OfBytes = text, 0, 0 })
+}
+
+// tell says how far the step is.
+func (j *job) tell(done, all int64) {
+	j.set(func(t *hostinfo.DiskJob) { t.Bytes, t.OfBytes = done, all })
+}
+
+// commit is the point from which the job can't be cancelled. An error says that it was.
+func (j *job) commit(ctx context.Context) (err error) {
+	j.set(func(t *hostinfo.DiskJob) {
+		err = context.Cause(ctx)
+		t.Final = err == nil
+	})
+	return err
+}
+
+// Jobs are those of this host that are under way or have ended lately.
+func (d *Desk) Jobs() (all []hostinfo.DiskJob) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for guest, j := range d.jobs {
+		j.mu.Lock()
+		if j.told.Done && time.Since(j.ended) > remembered {
+			delete(d.jobs, guest)
+		} else {
+			all = append(all, j.told)
+		}
+		j.mu.Unlock()
+	}
+	slices.SortFunc(all, func(a, b hostinfo.DiskJob) int { return cmp.Compare(a.Guest, b.Guest) })
+	return all
+}
+
+// now is how the job is.
+func (j *job) now() hostinfo.DiskJob {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.told
+}
+
+// begin has a job done beside the order. A guest has one at a time.
+func (d *Desk) begin(o Order, work func(context.Context, *job) error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if last := d.jobs[o.Guest]; last != nil && !last.now().Done {
+		return fmt.Errorf("%w: %w", refusal.ErrRefused, Busy(last.now()))
+	}
+	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())
+	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{ID: o.ID, Kind: o.Kind, Host: d.p.Config.Name, Guest: o.Guest}}
+	if o.From.Guest != o.Guest {
+		j.told.Of = o.From.Guest
+	}
+	if !d.p.Tasks.Begin(func() { defer stop(nil); d.end(j, work(ctx, j)) }) {
+		stop(nil)
+		return refusal.ErrEnding
+	}
+	d.jobs[o.Guest] = j
+	return nil
+}
+
+// end tells what has come of a job.
+func (d *Desk) end(j *job, err error) {
+	if err != nil && d.p.Tasks.Context().Err() != nil {
+		err = refusal.ErrEnding
+	}
+	kind, detail := audit.GuestRestore, j.Detail()
+	if j.Kind == hostinfo.JobSnapshot {
+		kind = audit.GuestSnapshot
+	}
+	detail["what"] = j.Kind
+	if err != nil {
+		detail["error"] = err.Error()
+	}
+	d.p.Records.Note(kind, j.Guest, 0, detail)
+	j.set(func(t *hostinfo.DiskJob) {
+		if t.Done, t.Step, j.ended = true, "", time.Now(); err != nil {
+			t.Error = err.Error()
+		}
+	})
+}
+
+// cancel stops a guest's job.
+func (d *Desk) cancel(guest string) error {
+	d.mu.Lock()
+	j := d.jobs[guest]
+	d.mu.Unlock()
+	err := fmt.Errorf("%w: nothing is under way", refusal.ErrRefused)
+	if j != nil {
+		j.set(func(t *hostinfo.DiskJob) {
+			if t.Final {
+				err = fmt.Errorf("%w: the disks are whole, and the %s can't be cancelled any more", refusal.ErrRefused, t.Kind)
+				return
+			}
+			j.stop(errCancelled)
+			err = nil
+		})
+	}
+	return err
+}
+
+// watch stops a job when there is something against it, until the function that it returns is called.
+func (j *job) watch(ctx context.Context, against func() error) (end func()) {
+	ctx, end = context.WithCancel(ctx)
+	go func() {
+		for t := time.Tick(watchEvery); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-t:
+			}
+			if err := against(); err != nil && ctx.Err() == nil {
+				j.stop(err)
+			}
+		}
+	}()
+	return end
+}
+
+// roomIn is the room for a directory in the state directory, which may not be there yet.
+func roomIn(dir string) (Room, error) {
+	var st unix.Statfs_t
+	err := unix.Statfs(dir, &st)
+	if errors.Is(err, unix.ENOENT) {
+		err = unix.Statfs(filepath.Dir(dir), &st)
+	}
+	if err != nil {
+		return Room{}, fmt.Errorf("look how much room there is in %s: %w", dir, err)
+	}
+	return Room{Path: dir, FreeBytes: st.Bavail * uint64(st.Bsize), TotalBytes: st.Blocks * uint64(st.Bsize)}, nil
+}
+
+// full says that a job must not write any more into a directory.
+func full(dir string) error {
+	r, err := roomIn(dir)
+	if err != nil {
+		return err
+	}
+	return r.Takes(0)
+}
+
+// fault records what nobody has asked for, and somebody should know.
+func (d *Desk) fault(what string, err error) {
+	d.p.Logger.Error(what, zap.Error(err))
+	d.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": what, "reason": err.Error()})
+}

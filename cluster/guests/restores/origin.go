@@ -1,0 +1,248 @@
+package restores
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// opened are the disks of an Origin.
+type opened struct {
+	Found
+	disks map[string]backups.Source // by disks.Name
+	close func()
+}
+
+// each does something with all disks, and tells how far all of it is.
+func (o *opened) each(j *job, s pact.Spec, do func(i int, from backups.Source, tell func(at int64)) error) error {
+	var done, all int64
+	for _, d := range o.disks {
+		all += d.Size()
+	}
+	for i, d := range s.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		from := o.disks[disks.Name(s, i)]
+		if from == nil {
+			from = backups.Raw{}
+		}
+		if err := do(i, from, func(at int64) { j.tell(done+at, all) }); err != nil {
+			return fmt.Errorf("copy %s: %w", disks.Name(s, i), err)
+		}
+		done += from.Size()
+	}
+	return nil
+}
+
+// look finds out what an origin holds.
+func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
+	f, err := tasks.UnlessHung(ctx, func() (f Found, err error) {
+		o, err := d.open(from)
+		if err != nil {
+			return f, err
+		}
+		defer o.close()
+		f = o.Found
+		for _, disk := range o.disks {
+			n, err := backups.DataBytes(ctx, disk)
+			if err != nil {
+				return f, err
+			}
+			f.DataBytes += uint64(n)
+		}
+		if f.Restores, err = roomIn(disks.StagingDir(d.p.Config)); err != nil {
+			return f, err
+		}
+		f.Snapshots, err = roomIn(d.shelf.Dir())
+		return f, err
+	})
+	if err != nil && !errors.Is(err, refusal.ErrRefused) {
+		err = fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	}
+	return f, err
+}
+
+// open opens the disks of an origin. The guest's present ones are of one moment only while it is held (holdStopped).
+func (d *Desk) open(from Origin) (*opened, error) {
+	switch {
+	case from.Directory != "":
+		dir, err := d.p.Config.DumpTargets().OpenDir(from.Directory)
+		if err != nil {
+			return nil, fmt.Errorf("open the directory of the backup: %w", err)
+		}
+		defer dir.Close()
+		return openBackup(dir, from.Guest, from.Backup)
+	case from.Snapshot != "":
+		n, err := d.find(from.Guest, from.Snapshot)
+		if err != nil {
+			return nil, err
+		}
+		return openOwn(d.shelf.Path(n), from.Guest)
+	}
+	a, err := d.p.Node.Find(from.Guest)
+	if err != nil {
+		return nil, err
+	}
+	return d.openPresent(a)
+}
+
+// find finds a snapshot on this host.
+func (d *Desk) find(guest, name string) (hostinfo.Snapshot, error) {
+	a, err := d.p.Node.Find(guest)
+	if err != nil {
+		return hostinfo.Snapshot{}, err
+	}
+	all := d.snapshotsOf(a)
+	if i := slices.IndexFunc(all, func(n hostinfo.Snapshot) bool { return n.Name == name }); i >= 0 {
+		return all[i], nil
+	}
+	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", refusal.ErrRefused, d.p.Config.Name, plain.Shell(name))
+}
+
+// openOwn opens the backup in one of the daemon's own directories.
+func openOwn(path, guest string) (*opened, error) {
+	dir, err := os.OpenRoot(path)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	o, err := openBackup(dir, guest, 0)
+	if err == nil {
+		o.Backup = 0 // its number says nothing
+	}
+	return o, err
+}
+
+func openBackup(dir *os.Root, guest string, number int) (*opened, error) {
+	w, err := backups.OpenWhole(dir, guest, number)
+	if err != nil {
+		return nil, err
+	}
+	o := newOpened(Found{Backup: w.Number, Time: w.Time, Description: w.Description}, func() { w.Close() })
+	for name, c := range w.Disks {
+		o.add(name, c)
+	}
+	return o, nil
+}
+
+func newOpened(f Found, end func()) *opened {
+	f.Disks = map[string]uint64{}
+	return &opened{Found: f, disks: map[string]backups.Source{}, close: end}
+}
+
+func (o *opened) add(name string, disk backups.Source) {
+	o.disks[name], o.Disks[name] = disk, uint64(disk.Size())
+}
+
+// openPresent opens this host's copy of a guest's disks.
+func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
+	if !a.Runs() {
+		if why := (plan.View{Host: d.p.Config.Name, Guest: a, Disk: disks.Read(d.p.Config, a)}).Bars(); why != "" {
+			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", refusal.ErrRefused, d.p.Config.Name, why)
+		}
+	}
+	var files []*os.File
+	about := keeper.Describe(d.p.Cluster, a)
+	o := newOpened(Found{Description: &about}, func() {
+		for _, f := range files {
+			f.Close()
+		}
+	})
+	for i, disk := range a.Spec.AllDisks() {
+		if disk.ReadOnly {
+			continue
+		}
+		raw, err := disks.Open(d.p.Config, a, i)
+		if err == nil && raw.File != nil {
+			if files = append(files, raw.File); !a.Runs() {
+				err = raw.File.Sync() // an image may just have been put there
+			}
+		}
+		if err != nil {
+			o.close()
+			return nil, err
+		}
+		o.add(disks.Name(a.Spec, i), raw)
+	}
+	return o, nil
+}
+
+// hold keeps a guest that does not run from starting on this host, and waits until its last process here has ended.
+func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
+	j.step("waits for the disks of " + guest)
+	release, err = d.p.Keepers.Hold(ctx, guest, Busy(j.now()).Error())
+	if err != nil {
+		return nil, err
+	}
+	defer j.watch(ctx, func() error {
+		if a, exists := d.p.Node.Guest(guest); exists && slices.ContainsFunc(a.Parties(), func(p pact.Party) bool { return !a.IsGone(p) }) {
+			return errStarted
+		}
+		return nil
+	})()
+	if err := d.p.Keepers.Quiet(ctx, guest); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+var errStarted = errors.New("the guest was started meanwhile")
+
+// holdStopped opens the disks of a guest that is stopped. It does not start on this host until they are closed.
+func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
+	release, err := d.hold(ctx, j, guest)
+	if err != nil {
+		return nil, err
+	}
+	a, err := d.p.Node.Find(guest)
+	if err == nil && a.Runs() {
+		err = errStarted
+	}
+	if err == nil {
+		o, err = d.openPresent(a)
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	files := o.close
+	o.close = func() { files(); release() }
+	return o, nil
+}
+
+// take opens the disks of a job's origin as of one moment.
+func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
+	if j.From.Directory != "" || j.From.Snapshot != "" {
+		return d.open(j.From)
+	}
+	a, err := d.p.Node.Find(j.From.Guest)
+	if err != nil {
+		return nil, err
+	}
+	if !a.Runs() {
+		return d.holdStopped(ctx, j, a.Guest)
+	}
+	dir, err := d.shelf.Begin()
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir) // what is open stays until it is closed
+	if err := d.backUp(ctx, j, a, dir, nil); err != nil {
+		return nil, err
+	}
+	return openOwn(dir, a.Guest)
+}

@@ -1,0 +1,180 @@
+package restores
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+const (
+	// againAfter is the pause before a restore that is whole asks the cluster again, or tries again to put its disks in their place.
+	againAfter = time.Second
+	// askTime is how long the cluster has for one answer.
+	askTime = 10 * time.Second
+)
+
+// restore gives a guest the disks of an origin. A guest that is new is made when they are whole.
+func (d *Desk) restore(ctx context.Context, j *job) error {
+	release, err := d.hold(ctx, j, j.Guest)
+	if err != nil {
+		return err
+	}
+	defer release()
+	a, c, err := d.target(j.Order)
+	if err != nil {
+		return err
+	}
+	if err := disks.CheckPlaces(ctx, d.p.Config, a); err != nil {
+		return err
+	}
+	staged, err := disks.Stage(d.p.Config, c)
+	if err != nil {
+		return err
+	}
+	end := j.watch(ctx, func() error {
+		_, _, err := d.target(j.Order)
+		return errors.Join(err, full(disks.StagingDir(d.p.Config)))
+	})
+	_, err = tasks.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
+	end()
+	if err == nil || ctx.Err() != nil {
+		err = j.commit(ctx) // which says why it was stopped
+	}
+	if err == nil {
+		err = staged.Seal()
+	}
+	if err != nil {
+		return errors.Join(unchanged(err), staged.Remove())
+	}
+	return d.finish(j, staged)
+}
+
+// unchanged says that a restore has failed in time.
+func unchanged(err error) error { return fmt.Errorf("%w; nothing was changed", err) }
+
+// target is the guest that an order is for, and the command that gives it its disks.
+func (d *Desk) target(o Order) (a pact.Assignment, c pact.Command, err error) {
+	host := d.p.Config.Name
+	c = pact.Command{Kind: pact.RestoreDisks, Guest: o.Guest, ID: o.ID, Term: o.Term, Operator: o.Operator}
+	a, exists := d.p.Node.Guest(o.Guest)
+	switch {
+	case o.Spec != nil && exists:
+		return a, c, fmt.Errorf("a guest %s was made meanwhile", o.Guest)
+	case o.Spec != nil:
+		a, c.Kind, c.Spec = pact.Assignment{Guest: o.Guest, Spec: *o.Spec}, pact.Create, o.Spec
+	case !exists || a.Created != o.Created:
+		return a, c, errors.New("the guest was deleted meanwhile")
+	case a.Term != o.Term || a.Desired != pact.DesiredStopped:
+		return a, c, errors.New("the guest was started or restored meanwhile")
+	}
+	if o.Start {
+		c.Desired = pact.DesiredRunning
+	}
+	c.Restoration = &pact.Restoration{Host: host, DiskBytes: a.Spec.DiskBytes(), Created: a.Created, Isolated: o.Isolated}
+	return a, c, nil
+}
+
+// stage writes all disks of a guest beside those that it has.
+func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Staged) error {
+	from, err := d.take(ctx, j)
+	if err != nil {
+		return err
+	}
+	defer from.close()
+	if _, err := from.Fits(s); err != nil {
+		return err
+	}
+	j.step("writes the disks")
+	return from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
+}
+
+// finish asks the cluster whether it wants disks that are whole, and puts them in their place if it does. It does not give up: the guest may have
+// neither its old disks nor the new ones yet. If the daemon ends, the next one goes on (resume).
+func (d *Desk) finish(j *job, s *disks.Staged) error {
+	ctx := d.p.Tasks.Context()
+	j.step("waits for the cluster to decide")
+	var v pact.Verdict
+	for {
+		ask, end := context.WithTimeout(ctx, askTime)
+		var err error
+		if v, err = d.p.Node.Propose(ask, s.Command); err == nil { // the same command once more changes nothing
+			err = d.p.Node.WaitApplied(ask, v.Index)
+		}
+		end()
+		if err == nil && d.p.Node.Current() {
+			break
+		}
+		if !throttle.Sleep(ctx, againAfter) {
+			return ctx.Err()
+		}
+	}
+	j.step("puts the disks in their place")
+	for said := ""; ; {
+		a, exists := d.p.Node.Guest(j.Guest)
+		if !exists || !s.Wanted(a) {
+			why := errors.New("the guest was deleted or restored once more meanwhile")
+			if !v.Applied && s.Term == 0 {
+				why = unchanged(errors.New(v.Reason))
+			}
+			return errors.Join(why, s.Remove())
+		}
+		err := d.p.Keepers.Quiet(ctx, j.Guest)
+		if err == nil {
+			err = s.Install(ctx, d.p.Config, a, j.tell)
+		}
+		if err == nil || errors.Is(err, disks.ErrGivenUp) || ctx.Err() != nil {
+			return err
+		}
+		if said != err.Error() {
+			said = err.Error()
+			j.step("tries again and again to put the disks in their place: " + said)
+			d.fault("the restored disks of "+j.Guest+" can't be put in their place yet", err)
+		}
+		if !throttle.Sleep(ctx, againAfter) {
+			return ctx.Err()
+		}
+	}
+}
+
+// resume goes on with the restores whose disks were whole when the last daemon ended, and says that the others have failed.
+func (d *Desk) resume() {
+	all, err := disks.Left(d.p.Config)
+	if err != nil {
+		d.fault("a restore that was under way can't be taken up", err)
+	}
+	// A guest has one job, and it must be the one that has something to do.
+	slices.SortStableFunc(all, func(a, b *disks.Staged) int { return len(b.Files) - len(a.Files) })
+	for _, s := range all {
+		c := s.Command
+		o := Order{Kind: hostinfo.JobRestore, ID: c.ID, Guest: c.Guest, From: Origin{Guest: c.Guest}, Operator: c.Operator}
+		held := make(chan struct{})
+		err := d.begin(o, func(ctx context.Context, j *job) error {
+			if len(s.Files) == 0 {
+				close(held)
+				return unchanged(errors.New("the daemon has ended before the disks were whole"))
+			}
+			_ = j.commit(ctx) // which fails only if the daemon ends
+			release, err := d.p.Keepers.Hold(ctx, j.Guest, "its disks are being restored")
+			close(held)
+			if err != nil {
+				return err
+			}
+			defer release()
+			return d.finish(j, s)
+		})
+		if err != nil {
+			d.fault("a restore that was under way can't be taken up", err)
+			continue
+		}
+		<-held
+	}
+}

@@ -1,0 +1,125 @@
+package backups
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// aboutMax bounds a Description, in bytes. It stands in the first cluster of each image.
+const aboutMax = 48 << 10
+
+// Description is what a guest was made of at the time of a backup: enough for a cluster that has never seen it.
+type Description struct {
+	Spec pact.Spec `json:"spec"`
+	UUID string    `json:"uuid"` // that the guest has seen
+	// Backup is random, and the same in all images of one backup.
+	Backup string `json:"backup"`
+}
+
+// Describe has the images of the set say what their guest is made of. It comes before the first disk is finished.
+func (s *Set) Describe(d Description) error {
+	d.Backup = rand.Text()
+	b, err := json.Marshal(d)
+	if err != nil {
+		return fmt.Errorf("encode the description of the guest: %w", err)
+	}
+	if len(b) > aboutMax {
+		return fmt.Errorf("the description of the guest has %d bytes, and a backup holds %d: shorten its command line", len(b), aboutMax)
+	}
+	s.about = string(b)
+	return nil
+}
+
+// Whole is one backup of a guest with all of its disks.
+type Whole struct {
+	Number      int
+	Time        time.Time
+	Description *Description      // nil: the backup is older than descriptions
+	Disks       map[string]*Chain // by their names: disk0, disk1, vars
+}
+
+// OpenWhole opens a guest's backup of a number in a directory; 0: the newest. It fails unless all disks are there that were copied together.
+func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
+	files, err := list(dir)
+	if err != nil {
+		return nil, fmt.Errorf("look for backups: %w", cause(err))
+	}
+	all := map[int]map[string]string{}
+	for _, f := range files {
+		if disk, ok := strings.CutPrefix(f.series, guest+"-"); ok && diskName.MatchString(disk) {
+			if all[f.number] == nil {
+				all[f.number] = map[string]string{}
+			}
+			all[f.number][disk] = f.name
+		}
+	}
+	numbers := slices.Sorted(maps.Keys(all))
+	switch {
+	case len(numbers) == 0:
+		if folders, _ := fs.Glob(dir.FS(), guest+".*/"+labelFile); len(folders) > 0 {
+			return nil, fmt.Errorf("a plan keeps each series of %s in a folder there: name one. The last of %d is %s", guest, len(folders), path.Dir(slices.Max(folders)))
+		}
+		return nil, fmt.Errorf("%w of %s", errNone, guest)
+	case number == 0:
+		number = slices.Max(numbers)
+	case all[number] == nil:
+		return nil, fmt.Errorf("there is no backup %d of %s: the first one is %d, and the last one %d", number, guest, numbers[0], slices.Max(numbers))
+	}
+	w := &Whole{Number: number, Disks: map[string]*Chain{}}
+	if err := w.open(dir, all[number]); err != nil {
+		w.Close()
+		return nil, fmt.Errorf("backup %d is of no use, and `pollux disk check` says which ones are: %w", number, err)
+	}
+	return w, nil
+}
+
+// open opens the images of a backup, by the names of their disks.
+func (w *Whole) open(dir *os.Root, images map[string]string) error {
+	var first *image
+	for _, disk := range slices.Sorted(maps.Keys(images)) {
+		c, err := openChain(dir, images[disk])
+		if err != nil {
+			return err
+		}
+		w.Disks[disk] = c
+		i := c.images[0]
+		if first == nil {
+			first = i
+		}
+		switch {
+		case i.disks != len(images):
+			return fmt.Errorf("it was of %d disks, and %d are here", i.disks, len(images))
+		case i.about != first.about:
+			return fmt.Errorf("%s and %s were not made together", first.name, i.name)
+		}
+	}
+	if w.Time = first.time; first.about == "" {
+		return nil
+	}
+	if err := json.Unmarshal([]byte(first.about), &w.Description); err != nil {
+		return fmt.Errorf("%s: read the description of the guest: %w", first.name, err)
+	}
+	return nil
+}
+
+// Close closes all files.
+func (w *Whole) Close() (err error) {
+	for _, c := range w.Disks {
+		err = errors.Join(err, c.Close())
+	}
+	return err
+}
+
+// Whole says whether all images of the set have their names.
+func (s *Set) Whole() bool { return s.left == 0 }

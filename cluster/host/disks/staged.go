@@ -1,0 +1,351 @@
+package disks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/blockdev"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
+//
+//	Write    the guest has its old disks. After a crash the new ones are thrown away
+//	Seal     the new ones are whole. After a crash the cluster is asked (again) whether it wants them
+//	Install  it does. After a crash this is done again, and no process of the guest may start on this host before it has returned
+
+// orderFile makes a directory of staged disks count.
+const orderFile = "order.json"
+
+// changesFile is the record of changes (replica/changes) in a guest's directory.
+const changesFile = "changes"
+
+// Staged are the disks of one restore.
+type Staged struct {
+	dir string
+	// Command is what the cluster has to decide.
+	Command pact.Command `json:"command"`
+	// Files are the disks' names, here and in the guest's directory.
+	Files []string `json:"files"`
+	// Created and Term are those of the guest when the command was applied; 0: that is not known.
+	Created uint64    `json:"created,omitempty"`
+	Term    pact.Term `json:"term,omitempty"`
+}
+
+// StagingDir has the disks of restores that are under way.
+func StagingDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "restores") }
+
+// Name is how backups call disk i of Spec.AllDisks: disk0, or vars.
+func Name(s pact.Spec, i int) string { return strings.TrimSuffix(Path("", s, i), ".raw") }
+
+// Stage begins the disks of a restore. c.ID has to be fit for the name of a file.
+func Stage(cfg *config.Config, c pact.Command) (*Staged, error) {
+	s := &Staged{dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
+	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make room for the restored disks: %w", err)
+	}
+	return s, nil
+}
+
+// Left returns the restores that an earlier daemon has left. Those that were not sealed are removed: they have no Files, and of their Command only
+// Guest and ID.
+func Left(cfg *config.Config) (all []*Staged, err error) {
+	entries, err := os.ReadDir(StagingDir(cfg))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look for restores that were under way: %w", err)
+	}
+	for _, e := range entries {
+		guest, id, named := strings.Cut(e.Name(), ".")
+		if !named || !pact.ValidGuestName(guest) {
+			continue // such as lost+found
+		}
+		s := &Staged{dir: filepath.Join(StagingDir(cfg), e.Name()), Command: pact.Command{Guest: guest, ID: id}}
+		b, failed := os.ReadFile(filepath.Join(s.dir, orderFile))
+		if errors.Is(failed, fs.ErrNotExist) {
+			failed = os.RemoveAll(s.dir)
+		} else if failed == nil {
+			failed = json.Unmarshal(b, s)
+		}
+		if failed == nil {
+			all = append(all, s)
+		} else {
+			err = errors.Join(err, fmt.Errorf("take up the restore in %s: %w", s.dir, failed))
+		}
+	}
+	return all, err
+}
+
+// Write makes disk i of spec.AllDisks from a source. Behind the source's end it has zeros.
+func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
+	path := Path(s.dir, spec, i)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	s.Files = append(s.Files, filepath.Base(path))
+	return errors.Join(fill(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, tell), f.Close())
+}
+
+// fill gives an empty file a size and the data of a source, durably.
+func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell func(at int64)) error {
+	if err := f.Truncate(size); err != nil {
+		return err
+	}
+	unsynced := 0
+	err := backups.Walk(ctx, from, func(data []byte, off int64) error {
+		_, err := f.WriteAt(data, off)
+		if unsynced += len(data); err == nil && unsynced >= syncBytes {
+			unsynced, err = 0, f.Sync()
+		}
+		return err
+	}, tell)
+	if err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// syncBytes is how much is written before it is made durable. Running guests and Raft's log may have to wait for that much on the same file system.
+const syncBytes = 32 << 20
+
+// Seal says that all disks are written.
+func (s *Staged) Seal() error {
+	if err := durable.SyncDir(s.dir); err != nil {
+		return err
+	}
+	b, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(s.dir, orderFile), b, 0o600)
+}
+
+// Remove gives the restore up, or ends it.
+func (s *Staged) Remove() error {
+	err := os.Remove(filepath.Join(s.dir, orderFile))
+	if err == nil {
+		err = durable.SyncDir(s.dir) // or it might be installed once more, over what the guest has written by then
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.RemoveAll(s.dir)
+}
+
+// Wanted says whether the cluster has decided that a guest gets these disks.
+func (s *Staged) Wanted(a pact.Assignment) bool {
+	return a.Restored.ID == s.Command.ID || s.Term != 0 && s.Created == a.Created
+}
+
+// ErrGivenUp says that somebody has removed staged disks.
+var ErrGivenUp = errors.New("the restored disks were removed before they were in their place: restore the guest again")
+
+// Install puts disks that are Wanted in the place of the guest's. tell hears how far the copying of one is, where it can't be moved.
+func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignment, tell func(done, all int64)) error {
+	if err := s.there(); err != nil {
+		return err
+	}
+	if s.Term == 0 { // the assignment knows the last restore only, and what is begun here has to come to its end
+		s.Created, s.Term = a.Created, a.Restored.Term
+		if err := s.Seal(); err != nil {
+			s.Term = 0
+			return err
+		}
+	}
+	dir := cfg.GuestDir(a.Guest)
+	if err := makeDir(cfg, a, dir); err != nil {
+		return err
+	}
+	if err := s.mark(dir, "inconsistent"); err != nil {
+		return err
+	}
+	// Both speak of the old disks: the journal would be replayed onto the new ones, and by the record the other host would keep blocks of its own.
+	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile)} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	for _, name := range s.Files {
+		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), tell); err != nil {
+			return fmt.Errorf("put the restored %s in its place: %w", name, err)
+		}
+	}
+	if err := errors.Join(durable.SyncDir(dir), s.there()); err != nil {
+		return err
+	}
+	if err := s.mark(dir, "current"); err != nil {
+		return err
+	}
+	return s.Remove()
+}
+
+// there makes sure that a disk which is missing among the staged ones has been moved by Install.
+func (s *Staged) there() error {
+	_, err := os.Stat(filepath.Join(s.dir, orderFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return ErrGivenUp
+	}
+	return err
+}
+
+// mark gives the guest's disks the marker of the restore.
+func (s *Staged) mark(dir, state string) error {
+	for _, name := range s.Files {
+		path := filepath.Join(dir, name)
+		m := written{Format: 1, Guest: s.Command.Guest, State: state, Term: s.Term}
+		if state != "current" {
+			m.Term, m.Since = 0, s.Term
+		}
+		device, err := blockdev.Find(path)
+		if err != nil {
+			return err
+		}
+		if device != nil {
+			m.Device = device.ID
+		}
+		b, err := json.Marshal(m)
+		if err == nil {
+			err = durable.Rewrite(path+markSuffix, append(b, '\n'), 0o600)
+		}
+		if err != nil {
+			return fmt.Errorf("write the mark of %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// replace puts a staged disk in the place of a guest's. One that is a link, or on another file system, is overwritten.
+func replace(ctx context.Context, staged, disk string, tell func(done, all int64)) error {
+	from, err := os.Open(staged)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // an earlier attempt has moved it
+	}
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	old, err := ours(disk)
+	if err != nil {
+		return err
+	}
+	if old == nil || old.Mode().IsRegular() {
+		if err := durable.Rename(staged, disk); !errors.Is(err, syscall.EXDEV) {
+			return err
+		}
+	}
+	info, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	return overwrite(ctx, disk, backups.Raw{File: from, Bytes: info.Size()}, func(at int64) { tell(at, info.Size()) })
+}
+
+// overwrite gives a file or a block device the content of a source, durably.
+func overwrite(ctx context.Context, disk string, from backups.Source, tell func(at int64)) (err error) {
+	device, err := blockdev.Find(disk)
+	if err != nil {
+		return err
+	}
+	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	if device != nil {
+		flags = os.O_WRONLY | os.O_EXCL // not while it is mounted
+	}
+	f, err := os.OpenFile(disk, flags, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if device == nil {
+		return fill(ctx, f, from.Size(), from, tell)
+	}
+	b := make([]byte, 1<<20)
+	for at := int64(0); at < from.Size(); at += int64(len(b)) { // a device has no holes
+		b = b[:min(int64(len(b)), from.Size()-at)]
+		if _, err := from.ReadAt(b, at); err != nil || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		if _, err := f.WriteAt(b, at); err != nil {
+			return err
+		}
+		tell(at + int64(len(b)))
+	}
+	return f.Sync()
+}
+
+// ours looks at the name of a disk; nil: there is none. What the guest's process has put there may lead to any file of the host.
+func ours(disk string) (fs.FileInfo, error) {
+	info, err := os.Lstat(disk)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return info, notPlanted(disk, info)
+}
+
+// CheckPlaces says why this host can't give a guest other disks. a.Created is 0 for a guest that is not made yet.
+func CheckPlaces(ctx context.Context, cfg *config.Config, a pact.Assignment) error {
+	dir := cfg.GuestDir(a.Guest)
+	created, err := Created(dir)
+	if err != nil || created != 0 && created != a.Created {
+		return err // what an earlier guest has left is moved away as a whole
+	}
+	for i, d := range a.Spec.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		if _, err := ours(Path(dir, a.Spec, i)); err != nil {
+			return err
+		}
+		if _, err := Device(cfg, a.Guest, a.Spec, i); err != nil {
+			return err
+		}
+	}
+	if a.Created == 0 { // nobody has been asked whether he gives anything up
+		if images, err := Images(cfg, a.Guest, a.Spec); err != nil {
+			return err
+		} else if len(images) > 0 {
+			return fmt.Errorf("%s is there already and has data: move it away, or choose another name for the guest", images[0])
+		}
+	}
+	return checkBlank(ctx, cfg, a)
+}
+
+// Open opens disk i of Spec.AllDisks to be read. The caller closes its file, if it has one.
+func Open(cfg *config.Config, a pact.Assignment, i int) (backups.Raw, error) {
+	dir, d := cfg.GuestDir(a.Guest), a.Spec.AllDisks()[i]
+	raw, path := backups.Raw{Bytes: int64(d.SizeBytes)}, Path(dir, a.Spec, i)
+	if created, err := Created(dir); err != nil || created != 0 && created != a.Created {
+		return raw, err // the guest has had no disk here yet
+	}
+	if _, err := parseMark(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
+		return raw, nil // of an earlier disk of the same number
+	}
+	if info, err := ours(path); err != nil || info == nil {
+		return raw, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return raw, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && cutOff(path, d, uint64(info.Size())) {
+		f.Close()
+		return raw, fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off", path, info.Size(), i, d.SizeBytes)
+	}
+	raw.File = f
+	return raw, nil
+}

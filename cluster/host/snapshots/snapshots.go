@@ -1,0 +1,176 @@
+// Package snapshots keeps the snapshots of guests' disks on this host. A snapshot is a directory with one whole backup (package backups):
+//
+//	snapshots/ehr.17/before-upgrade/   17 tells the guest from others of its name
+//	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
+//
+// Invariants. No snapshot builds on another one, or on the guest's disks. Its directory has its name only while it is whole and durable.
+package snapshots
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+)
+
+// Most is how many snapshots of a guest a host keeps.
+const Most = 32
+
+const (
+	noteFile = "snapshot.json"
+	// partial begins the name of a directory that is being written or removed. No guest's name has a dot.
+	partial = ".partial"
+)
+
+// Shelf has the snapshots of a host.
+type Shelf struct {
+	host, dir, deleted string
+
+	mu  sync.Mutex // never held during I/O: whoever asks the host how it is, asks for the list
+	all []hostinfo.Snapshot
+}
+
+// Open finds the snapshots in a host's state directory, and removes what was left half done. An error names those that can't be read; the shelf has
+// the others.
+func Open(host, stateDir string) (*Shelf, error) {
+	s := &Shelf{host: host, dir: filepath.Join(stateDir, "snapshots"), deleted: filepath.Join(stateDir, "deleted")}
+	guests, err := os.ReadDir(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	for _, g := range guests {
+		dir := filepath.Join(s.dir, g.Name())
+		if strings.HasPrefix(g.Name(), partial) {
+			err = errors.Join(err, os.RemoveAll(dir))
+			continue
+		}
+		names, failed := os.ReadDir(dir)
+		err = errors.Join(err, failed)
+		for _, n := range names {
+			err = errors.Join(err, s.load(filepath.Join(dir, n.Name())))
+		}
+	}
+	return s, err
+}
+
+func (s *Shelf) load(dir string) error {
+	var n hostinfo.Snapshot
+	b, err := os.ReadFile(filepath.Join(dir, noteFile))
+	if err == nil {
+		err = json.Unmarshal(b, &n)
+	}
+	if err == nil && s.Path(n) != dir {
+		err = errors.New("it was moved there")
+	}
+	if err != nil {
+		return fmt.Errorf("read the snapshot in %s: %w", dir, err)
+	}
+	s.add(n)
+	return nil
+}
+
+func (s *Shelf) add(n hostinfo.Snapshot) {
+	n.Host = s.host
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, n)
+}
+
+func (s *Shelf) drop(n hostinfo.Snapshot) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = slices.DeleteFunc(s.all, func(o hostinfo.Snapshot) bool { return s.Path(o) == s.Path(n) })
+}
+
+// Dir is where all snapshots lie.
+func (s *Shelf) Dir() string { return s.dir }
+
+// Path is the directory of a snapshot.
+func (s *Shelf) Path(n hostinfo.Snapshot) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
+}
+
+// All are the snapshots of all guests.
+func (s *Shelf) All() []hostinfo.Snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.all)
+}
+
+// Begin makes an empty directory for a backup that may become a snapshot. The caller removes it.
+func (s *Shelf) Begin() (dir string, err error) {
+	if err = durable.MkdirAll(s.dir, 0o700); err == nil {
+		dir, err = os.MkdirTemp(s.dir, partial)
+	}
+	if err != nil {
+		return "", fmt.Errorf("make room for a snapshot: %w", err)
+	}
+	return dir, nil
+}
+
+// Keep makes a snapshot of the durable backup in a directory of Begin, and returns it with the room that it takes.
+func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return n, err
+	}
+	for _, f := range files {
+		if info, err := f.Info(); err != nil {
+			return n, err
+		} else if st, ok := info.Sys().(*syscall.Stat_t); ok {
+			n.Bytes += uint64(st.Blocks) * 512
+		}
+	}
+	b, err := json.Marshal(n)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(dir, noteFile), b, 0o600)
+	}
+	if err == nil {
+		err = durable.MkdirAll(filepath.Dir(s.Path(n)), 0o700)
+	}
+	if err == nil {
+		err = durable.Rename(dir, s.Path(n))
+	}
+	if err != nil {
+		return n, fmt.Errorf("keep the snapshot %s: %w", n.Name, err)
+	}
+	s.add(n)
+	return n, nil
+}
+
+// Delete removes a snapshot. Whoever has opened it can read it to its end.
+func (s *Shelf) Delete(n hostinfo.Snapshot) error {
+	to := filepath.Join(s.dir, partial+rand.Text())
+	if err := s.move(n, to); err != nil {
+		return err
+	}
+	return os.RemoveAll(to)
+}
+
+// SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it.
+func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
+	dir := filepath.Join(s.deleted, fmt.Sprintf("%s-%d.snapshots", n.Guest, n.Created))
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return s.move(n, filepath.Join(dir, n.Name))
+}
+
+// move takes a snapshot off the shelf. Somebody may have removed it by hand.
+func (s *Shelf) move(n hostinfo.Snapshot, to string) error {
+	if err := durable.Rename(s.Path(n), to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove the snapshot %s of %s: %w", n.Name, n.Guest, err)
+	}
+	s.drop(n)
+	return nil
+}

@@ -1,0 +1,64 @@
+package hostinfo
+
+import (
+	"slices"
+	"time"
+)
+
+// Kinds of a DiskJob.
+const (
+	JobRestore  = "restore"
+	JobRevert   = "revert"
+	JobClone    = "clone"
+	JobSnapshot = "snapshot"
+)
+
+// DiskJob is a restore, a revert, a clone or a snapshot that a host is busy with, or has ended within the last hour.
+type DiskJob struct {
+	ID    string `json:"id"`
+	Kind  string `json:"kind"`
+	Host  string `json:"host"`
+	Guest string `json:"guest"`        // that gets the disks or the snapshot
+	Of    string `json:"of,omitempty"` // the guest whose disks they are, if that is another one
+	// Step says what it does now. Bytes of OfBytes are through in that step, holes included.
+	Step    string `json:"step,omitempty"`
+	Bytes   int64  `json:"bytes,omitempty"`
+	OfBytes int64  `json:"of_bytes,omitempty"`
+	// Final says that it can't be cancelled any more.
+	Final bool   `json:"final,omitempty"`
+	Done  bool   `json:"done"`
+	Error string `json:"error,omitempty"` // with Done: why it has failed
+}
+
+// Percent is how far its step is.
+func (j DiskJob) Percent() int { return int(100 * float64(j.Bytes) / float64(max(j.OfBytes, 1))) }
+
+// Snapshot is a guest's disks as of a moment, on one of its hosts.
+type Snapshot struct {
+	Name    string    `json:"name"`
+	Guest   string    `json:"guest"`
+	Created uint64    `json:"created"` // tells the guest from others of its name: pact.Assignment.Created
+	Host    string    `json:"host"`
+	Note    string    `json:"note,omitempty"`
+	Time    time.Time `json:"time"`
+	Expires time.Time `json:"expires,omitzero"` // missing: it stays until it is deleted
+	Bytes   uint64    `json:"bytes"`            // of room that it takes
+	// State is how the guest was.
+	State string `json:"state"`
+	// NotFrozen says why its agent has not frozen its file systems, where it has one.
+	NotFrozen string `json:"not_frozen,omitempty"`
+}
+
+// SnapshotsOf are those of all that belong to a guest, the oldest first.
+func SnapshotsOf(all []Snapshot, guest string, created uint64) []Snapshot {
+	all = slices.DeleteFunc(slices.Clone(all), func(n Snapshot) bool { return n.Guest != guest || n.Created != created })
+	slices.SortStableFunc(all, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
+	return all
+}
+
+// States of the guest in a Snapshot.
+const (
+	WasStopped = "stopped"
+	WasFrozen  = "frozen"  // its agent had frozen its file systems
+	WasRunning = "running" // the disks have what a power failure would have left
+)

@@ -1,0 +1,248 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// restoring is what the commands have in common that give a guest disks.
+type restoring struct {
+	console.RestoreRequest
+	waiting
+	yes bool
+}
+
+// waiting says for how long a command waits for a console.DiskJob.
+type waiting struct {
+	wait   time.Duration
+	noWait bool
+}
+
+func (w *waiting) flags(cmd *cobra.Command, dryRun *bool) {
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, "check and tell what would be done, and do nothing")
+	cmd.Flags().DurationVar(&w.wait, "wait", 24*time.Hour, "how long to wait for the outcome")
+	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "give the order and don't wait for its outcome")
+}
+
+func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
+	f := cmd.Flags()
+	f.StringVar(&r.Host, "host", "", "the host that has the disks and does the work, if several could")
+	f.BoolVar(&r.Isolated, "isolated", false, "pull the cables of the guest's network cards")
+	f.BoolVar(&r.Start, "start", false, "start the guest when it has its disks")
+	if makes {
+		f.StringSliceVar(&r.Hosts, "hosts", nil, "the hosts of a new guest (default: those of the original, or as many others)")
+		f.StringVar(&r.Bridge, "bridge", "", "the bridge for all network cards of a new guest (default: those of the original)")
+	}
+	if replaces {
+		f.BoolVar(&r.yes, "yes", false, "don't ask before the guest's present disks are given up")
+	}
+	r.waiting.flags(cmd, &r.DryRun)
+}
+
+func (p *program) guestRestoreCommand() *cobra.Command {
+	var r restoring
+	cmd := &cobra.Command{
+		Use:   "restore NAME --from DIRECTORY",
+		Short: "Give a guest the disks of a backup, or make it anew from one",
+		Long: `Give a stopped guest all disks of one backup that "pollux guest backup --to" has made, and the variables of its firmware. They are
+compared with their sums, and take the place of the present ones when all are whole. The other host's copy is filled from them at the next
+start. DIRECTORY is an absolute path on one of the hosts.
+
+If the cluster has no guest NAME, it is made as the backup describes it, with its UUID and MAC addresses. With --as a new guest is made
+beside the original, with its own.`,
+		Example: `  pollux guest restore ehr --from /backup/2026-12 --backup 23
+  pollux guest restore ehr --from /backup/2026-12 --as ehr-test --isolated --start`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.Directory == "" {
+				return usagef("give the directory of the backup with --from")
+			}
+			if cmd.Flags().Changed("backup") && r.Backup < 1 {
+				return usagef("--backup %d: backups have numbers from 1 on", r.Backup)
+			}
+			if cmd.Flags().Changed("as") && r.As == "" {
+				return usagef("--as needs the name of the new guest")
+			}
+			r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
+			return p.restore(cmd, args[0], &r, p.client().Restore)
+		},
+	}
+	cmd.Flags().StringVar(&r.Directory, "from", "", "the directory of a series of backups")
+	cmd.Flags().IntVar(&r.Backup, "backup", 0, "the number of the backup, as in the names of its files (default: the newest)")
+	cmd.Flags().StringVar(&r.As, "as", "", "make a new guest of this name, and leave the original as it is")
+	r.flags(cmd, true, true)
+	return p.withOutput(cmd)
+}
+
+func (p *program) guestCloneCommand() *cobra.Command {
+	var r restoring
+	cmd := &cobra.Command{
+		Use:   "clone NAME NEWNAME",
+		Short: "Make a new guest with a copy of a guest's disks",
+		Long: `Make a new guest with the hardware of another one and a copy of its disks as of one moment. The original may run, or be stopped like a
+template. The clone has a UUID, MAC addresses and a VM generation ID of its own. It has the original's host name and fixed IP addresses:
+start it with --isolated to change them.`,
+		Example:           "  pollux guest clone debian-template lab-7 --start",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.As = args[1]
+			return p.restore(cmd, args[0], &r, p.client().Clone)
+		},
+	}
+	cmd.Flags().StringVar(&r.Snapshot, "snapshot", "", "take the disks of this snapshot")
+	r.flags(cmd, true, false)
+	return p.withOutput(cmd)
+}
+
+func (p *program) guestCancelCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "cancel NAME",
+		Short:             "Stop a restore, a clone or a snapshot that is under way",
+		Long:              "Stop a restore, a revert, a clone or a snapshot that is under way. Nothing of it stays. NAME is the guest that is to get the disks or the snapshot.",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			j, err := p.client().Cancel(cmd.Context(), args[0], console.CancelRequest{Operator: operator()})
+			if err != nil {
+				return err
+			}
+			return p.write(cmd.OutOrStdout(), j, func(w io.Writer) { fmt.Fprintf(w, "guest %s: the %s on %s is cancelled\n", j.Guest, j.Kind, j.Host) })
+		},
+	}
+	return p.withOutput(cmd)
+}
+
+// restore finds out what an order would do, has that confirmed if something is given up, and waits for it.
+func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
+	q := r.RestoreRequest
+	q.Operator, q.DryRun = operator(), true
+	b, err := give(cmd.Context(), name, q)
+	if err != nil {
+		return err
+	}
+	warn(cmd, b.Warnings)
+	what := r.describe(name, b)
+	if !r.DryRun {
+		if len(b.GivenUp) > 0 {
+			if q.Confirm, err = confirm(cmd, r.yes, "guest", name, fmt.Sprintf("%s gets %s: %s", name, what, strings.Join(b.GivenUp, "; "))); err != nil {
+				return err
+			}
+		}
+		q.DryRun, q.Host, q.Backup = false, b.Host, b.Backup // what was confirmed, whatever backup is made meanwhile
+		if b, err = give(cmd.Context(), name, q); err != nil {
+			return err
+		}
+		if err := p.awaitJob(cmd, r.waiting, b); err != nil {
+			return err
+		}
+	}
+	return p.write(cmd.OutOrStdout(), b, func(w io.Writer) {
+		verb := "has"
+		if r.DryRun || r.noWait {
+			verb = "gets"
+		}
+		if b.New {
+			verb = "is new, and " + verb
+		}
+		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, plain.Text(what))
+		if r.DryRun {
+			fmt.Fprintln(w, strings.Join(append(b.GivenUp, needs(b)), "\n"))
+			return
+		}
+		if r.Isolated {
+			fmt.Fprintf(w, "its cables are pulled: `pollux guest set %s --cable 0=plugged` plugs the first one in\n", plain.Shell(b.Guest))
+		}
+		if r.Start {
+			fmt.Fprintf(w, "it starts on %s: `pollux guest show %s` tells when it is protected\n", b.Host, plain.Shell(b.Guest))
+		} else {
+			fmt.Fprintf(w, "`pollux guest start %s` starts it\n", plain.Shell(b.Guest))
+		}
+	})
+}
+
+func wouldBe(dryRun bool) string {
+	if dryRun {
+		return "would be done: "
+	}
+	return ""
+}
+
+// needs says how much room a job takes.
+func needs(b *console.DiskJobBegun) string {
+	return fmt.Sprintf("it needs about %s on %s, where %s are free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
+}
+
+// describe says which disks a guest gets.
+func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
+	when := b.Time.Local().Format(time.DateTime + " MST")
+	switch {
+	case r.Directory != "":
+		return fmt.Sprintf("the disks of backup %d in %s:%s, made at %s", b.Backup, b.Host, r.Directory, when)
+	case r.Snapshot != "":
+		return fmt.Sprintf("the disks of the snapshot %s on %s, made at %s", r.Snapshot, b.Host, when)
+	}
+	return fmt.Sprintf("a copy of the disks of %s on %s", name, b.Host)
+}
+
+// awaitJob waits for the end of a job, and shows a person how far it is.
+func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegun) error {
+	if w.noWait {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), w.wait)
+	defer cancel()
+	shown := newProgress(io.Discard)
+	if f, ok := cmd.ErrOrStderr().(*os.File); ok && isTerminal(f) {
+		shown = newProgress(f)
+	}
+	defer shown.end()
+	step := ""
+	for heard := time.Now(); ; {
+		all, err := p.client().DiskJobs(ctx)
+		switch i := slices.IndexFunc(all, func(j console.DiskJob) bool { return j.ID == b.ID }); {
+		case i >= 0 && all[i].Error != "":
+			return errors.New(all[i].Error)
+		case i >= 0 && all[i].Done:
+			return nil
+		case i >= 0:
+			heard, step = time.Now(), " (it "+all[i].Step+")"
+			shown.tell(all[i].Bytes, all[i].OfBytes)
+		case exitCode(err) == exitForbidden:
+			return err
+		case time.Since(heard) > backupSilence:
+			return errors.Join(fmt.Errorf("%s has not told of it for %v. If its daemon has ended before all was copied, nothing has changed: give the order again. `pollux events --guest %s` tells",
+				b.Host, backupSilence, plain.Shell(b.Guest)), err)
+		}
+		select {
+		case <-ctx.Done():
+			return &exitError{exitTimeout, fmt.Errorf("it is not done yet, and goes on%s: `pollux guest show %[2]s` tells, and `pollux guest cancel %[2]s` stops it", step, plain.Shell(b.Guest))}
+		case <-time.After(backupEvery):
+		}
+	}
+}
+
+// showDiskJobs says what is under way for a guest, and what has failed lately.
+func showDiskJobs(w io.Writer, jobs []console.DiskJob) {
+	for _, j := range jobs {
+		switch {
+		case j.Error != "":
+			fmt.Fprintf(w, "the %s for %s on %s has failed: %s\n", j.Kind, j.Guest, j.Host, j.Error)
+		case !j.Done:
+			fmt.Fprintf(w, "a %s for %s on %s %s (%d%%)\n", j.Kind, j.Guest, j.Host, j.Step, j.Percent())
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/console"
+)
+
+func (p *program) guestSnapshotCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "snapshot",
+		Short: "Keep a guest's disks as they are now, and go back to them",
+		Long: `A snapshot is a whole copy of a guest's disks as of one moment, on one of its hosts. It costs the guest nothing once it is made, and no
+snapshot needs another one. It is lost with its host, so it is no backup.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand()} {
+		c.ValidArgsFunction = p.completeGuests
+		cmd.AddCommand(p.withOutput(c))
+	}
+	return cmd
+}
+
+func (p *program) snapshotCreateCommand() *cobra.Command {
+	var r console.SnapshotRequest
+	var w waiting
+	var keep string
+	cmd := &cobra.Command{
+		Use:   "create NAME SNAPSHOT",
+		Short: "Make a snapshot of a guest's disks",
+		Long: `Make a snapshot of the disks of a guest that runs or is stopped. It is made and kept on the host with the replica, if there is one. If the
+guest's agent answers, it freezes the file systems for the last moment of the copy.`,
+		Example: `  pollux guest snapshot create ehr before-upgrade --keep 7d --note "version 12.3"`,
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("keep") {
+				d, err := parseTime(keep, uint64(restores.MaxKeep/(24*time.Hour)))
+				if err != nil || d <= 0 {
+					return usagef("--keep %s: give a time like 7d or 12h, up to ten years", keep)
+				}
+				r.KeepSeconds = d.Seconds()
+			}
+			r.Snapshot, r.Operator = args[1], operator()
+			b, err := p.client().Snapshot(cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			if r.DryRun || w.noWait {
+				return p.write(cmd.OutOrStdout(), b, func(out io.Writer) {
+					fmt.Fprintf(out, "%sguest %s gets the snapshot %s: %s\n", wouldBe(r.DryRun), b.Guest, r.Snapshot, needs(b))
+				})
+			}
+			if p.output == formatTable {
+				fmt.Fprintln(cmd.OutOrStdout(), needs(b))
+			}
+			if err := p.awaitJob(cmd, w, b); err != nil {
+				return err
+			}
+			all, err := p.client().Snapshots(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			for _, n := range all.Snapshots {
+				if n.Name == r.Snapshot && n.NotFrozen != "" {
+					warn(cmd, []string{"the snapshot has what a power failure would have left, because the file systems were not frozen: " + n.NotFrozen})
+				}
+			}
+			return p.writeSnapshots(cmd, all)
+		},
+	}
+	cmd.Flags().StringVar(&r.Note, "note", "", "what it is for")
+	cmd.Flags().StringVar(&keep, "keep", "", "delete it after this time, like 7d or 12h (default: never)")
+	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "don't ask the guest's agent to freeze its file systems")
+	cmd.Flags().StringVar(&r.Host, "host", "", "which of the guest's hosts makes and keeps it")
+	w.flags(cmd, &r.DryRun)
+	return cmd
+}
+
+func (p *program) snapshotListCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "list NAME",
+		Short: "List a guest's snapshots, and the room that its hosts have left",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := ask(cmd)
+			defer cancel()
+			all, err := p.client().Snapshots(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return p.writeSnapshots(cmd, all)
+		},
+	}
+}
+
+func (p *program) snapshotRevertCommand() *cobra.Command {
+	var r restoring
+	cmd := &cobra.Command{
+		Use:   "revert NAME SNAPSHOT",
+		Short: "Give a stopped guest the disks of one of its snapshots",
+		Long: `Give a stopped guest the disks of one of its snapshots, as "pollux guest restore" does with a backup. The guest starts next on the host
+that has the snapshot. All snapshots stay, also later ones.`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Snapshot = args[1]
+			return p.restore(cmd, args[0], &r, p.client().Revert)
+		},
+	}
+	r.flags(cmd, false, true)
+	return cmd
+}
+
+func (p *program) snapshotDeleteCommand() *cobra.Command {
+	var r console.DeleteSnapshotRequest
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "delete NAME SNAPSHOT",
+		Short: "Delete a snapshot",
+		Args:  cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Snapshot, r.Operator = args[1], operator()
+			if _, err := confirm(cmd, yes, "snapshot", r.Snapshot, fmt.Sprintf("%s can't go back to %s any more once that is deleted", args[0], r.Snapshot)); err != nil {
+				return err
+			}
+			left, err := p.client().DeleteSnapshot(cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			return p.writeSnapshots(cmd, left)
+		},
+	}
+	cmd.Flags().StringVar(&r.Host, "host", "", "the host that has it, if two have one of this name")
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask")
+	return cmd
+}
+
+func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) error {
+	return p.write(cmd.OutOrStdout(), all, func(w io.Writer) {
+		rows := [][]string{{"SNAPSHOT", "MADE", "HOST", "SIZE", "GUEST WAS", "KEPT UNTIL", "NOTE"}}
+		for _, n := range all.Snapshots {
+			until := ""
+			if !n.Expires.IsZero() {
+				until = n.Expires.Local().Format(time.DateTime)
+			}
+			rows = append(rows, []string{n.Name, n.Time.Local().Format(time.DateTime), n.Host, bytesText(n.Bytes), n.State, cmp.Or(until, "deleted"), n.Note})
+		}
+		if len(all.Snapshots) == 0 {
+			fmt.Fprintln(w, "no snapshots")
+		} else {
+			table(w, rows)
+		}
+		for _, h := range slices.Sorted(maps.Keys(all.FreeBytes)) {
+			fmt.Fprintf(w, "%s has %s free\n", h, bytesText(all.FreeBytes[h]))
+		}
+		for _, h := range all.Silent {
+			fmt.Fprintf(w, "%s does not answer: snapshots that it has are not listed, and are lost if it is\n", h)
+		}
+	})
+}

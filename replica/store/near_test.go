@@ -1,0 +1,48 @@
+package store
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"testing"
+)
+
+type waiting struct {
+	File
+	near func()
+}
+
+func (w waiting) Near() error { w.near(); return nil }
+
+// What a guest writes while its file systems are being frozen is in the backup, also where the replica's disk is behind.
+func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
+	s := open(t, config(t.TempDir()))
+	f, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var over atomic.Bool
+	defer over.Store(true)
+	to := make([]Target, len(s.disks))
+	to[0] = waiting{File{f}, func() {
+		busy := make(chan struct{})
+		s.w.submit(func() error { // the disk is slow until somebody waits behind the epoch
+			close(busy)
+			for len(s.w.queue) < 2 && !over.Load() {
+				runtime.Gosched()
+			}
+			return nil
+		})
+		<-busy
+		commit(t, s, 1, false, 4096, "flushed")
+	}}
+	if err := s.Backup(t.Context(), to, nil); err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, len("flushed"))
+	if _, err := f.ReadAt(got, 4096); err != nil || string(got) != "flushed" {
+		t.Errorf("%q, %v", got, err)
+	}
+}

@@ -1,0 +1,103 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+func hasSnapshots(g *console.Guest) bool { return len(g.Snapshots) > 0 }
+
+// snapshotNames are those of a guest, the newest first.
+func snapshotNames(g *console.Guest) (all []string) {
+	for _, n := range slices.Backward(g.Snapshots) {
+		all = append(all, n.Name)
+	}
+	return all
+}
+
+// cancellable are the guests that get a copy of this one's disks just now, itself included.
+func cancellable(g *console.Guest) (all []string) {
+	for _, j := range g.DiskJobs {
+		if !j.Done && !j.Final {
+			all = append(all, j.Guest)
+		}
+	}
+	return all
+}
+
+// What the fields of a restore offer.
+const (
+	presentDisks = "as they are now"
+	staysStopped = "stays stopped"
+	startsAlone  = "starts with its cables pulled"
+	starts       = "starts"
+)
+
+var (
+	afterwards    = guestField{Name: "then", Label: "Afterwards it", Choices: []string{staysStopped, startsAlone, starts}}
+	newName       = guestField{Name: "as", Label: "Name of the new guest", Must: true}
+	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
+	whichBackup   = []guestField{
+		{Name: "directory", Label: "Directory of the backups, on one of the hosts", Must: true},
+		{Name: "backup", Label: "Number of the backup", Help: "As in the names of its files. Empty: the newest"},
+	}
+)
+
+// restoreBody is for all orders that give a guest disks. Each has some of these fields.
+func restoreBody(g *console.Guest, q url.Values) (map[string]any, error) {
+	field := func(name string) string { return strings.TrimSpace(q.Get(name)) }
+	body := map[string]any{
+		"directory": field("directory"), "as": field("as"), "confirm": g.Name,
+		"start": field("then") == starts || field("then") == startsAlone, "isolated": field("then") == startsAlone,
+	}
+	if field("snapshot") != presentDisks {
+		body["snapshot"] = field("snapshot")
+	}
+	if field("backup") != "" {
+		n, err := strconv.Atoi(field("backup"))
+		if err != nil || n < 1 {
+			return nil, console.Errorf(console.CodeInvalid, "%q is no number from 1 on", field("backup"))
+		}
+		body["backup"] = n
+	}
+	return body, nil
+}
+
+// restoreAsBody never replaces the disks of the guest itself.
+func restoreAsBody(g *console.Guest, q url.Values) (map[string]any, error) {
+	body, err := restoreBody(g, q)
+	delete(body, "confirm")
+	return body, err
+}
+
+// diskOrders are those about snapshots, restores and clones.
+var diskOrders = []order[*console.Guest]{
+	{ID: "cancel", Title: "Stop copying its disks", Admin: true, Notice: "What is being restored, cloned or kept of the disks of %[1]s is thrown away. The guest stays as it is.",
+		fits:   func(g *console.Guest) bool { return len(cancellable(g)) > 0 },
+		Fields: []guestField{{Name: "for", Label: "The copy for", Offers: cancellable}},
+		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
+			return map[string]any{"for": q.Get("for")}, nil
+		}},
+	{ID: "snapshot", Rare: true, Title: "Make a snapshot", Admin: true, Notice: "The disks of %[1]s are kept as they are now, on one of its hosts. If it has an agent, its file systems are frozen for a moment.",
+		Fields: []guestField{{Name: "snapshot", Label: "Name of the snapshot", Must: true}, {Name: "note", Label: "What it is for"},
+			{Name: "days", Label: "Days to keep it", Zero: "until it is deleted", Must: true, Now: func(*console.Guest) string { return "7" }}},
+		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
+			seconds, err := measure(q, "days", 24*60*60)
+			return map[string]any{"snapshot": strings.TrimSpace(q.Get("snapshot")), "note": q.Get("note"), "keep_seconds": seconds}, err
+		}},
+	{ID: "revert", Rare: true, Title: "Go back to a snapshot", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a snapshot. All that it has written since is lost, and disks that it got later are empty.",
+		fits: func(g *console.Guest) bool { return stopped(g) && hasSnapshots(g) }, Fields: []guestField{whichSnapshot, afterwards}, body: restoreBody},
+	{ID: "delete-snapshot", Rare: true, Title: "Delete a snapshot", Admin: true, Typed: true, Notice: "%[1]s can't go back to this snapshot any more. Its other ones stay as they are.",
+		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, body: text("snapshot")},
+	{ID: "restore", Rare: true, Title: "Restore a backup", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a backup. All that it has written since is lost, and disks that it got later are empty.",
+		fits: stopped, Fields: append(slices.Clone(whichBackup), afterwards), body: restoreBody},
+	{ID: "restore-as", path: "restore", Rare: true, Title: "Restore a backup as a new guest", Admin: true, Notice: "A new guest gets the disks of a backup of %[1]s, which stays as it is.",
+		Fields: append(slices.Clone(whichBackup), newName, afterwards), body: restoreAsBody},
+	{ID: "clone", Rare: true, Title: "Clone", Admin: true, Notice: "A new guest gets a copy of the disks of %[1]s, whose users notice nothing. It has the same host name and fixed IP addresses.",
+		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, afterwards},
+		body:   restoreAsBody},
+}

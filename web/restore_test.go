@@ -1,0 +1,37 @@
+package web
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/parts/console/invented"
+)
+
+// withSnapshot is a stopped guest with a snapshot, which is being cloned.
+var withSnapshot = invented.M{
+	"name": "kept", "state": "stopped",
+	"snapshots": []invented.M{{"name": "before", "host": "b", "bytes": 3 << 30, "note": "<b>12</b>", "time": "2026-12-01T10:00:00Z", "expires": "2026-12-08T10:00:00Z"}},
+	"disk_jobs": []invented.M{
+		{"kind": "clone", "guest": "twin", "of": "kept", "host": "a", "step": "writes the disks", "bytes": 1, "of_bytes": 4},
+		{"kind": "snapshot", "guest": "kept", "host": "b", "done": true, "error": "no room"},
+	},
+}
+
+func TestPageOfAGuestWithSnapshots(t *testing.T) {
+	site := invented.Night().WithPast(time.Now())
+	site.Set("/guests/kept", withSnapshot)
+	_, page := get(t, New(site, nil), "/guests/kept")
+	for _, want := range []string{"The clone for twin on a", `value="25"`, "has failed: no room", "GiB on b", "kept until", "&lt;b&gt;12"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page has no %q", want)
+		}
+	}
+	body, err := restoreAsBody(&console.Guest{Name: "kept"}, url.Values{"as": {" x "}, "snapshot": {presentDisks}, "then": {startsAlone}})
+	if want := "map[as:x directory: isolated:true start:true]"; err != nil || fmt.Sprint(body) != want {
+		t.Errorf("%v, %v", body, err)
+	}
+}
