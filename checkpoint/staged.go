@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"fmt"
+	"iter"
 	"runtime/debug"
 	"sync"
 
@@ -57,6 +58,14 @@ func (s *Staged) Unhurried() bool { return s.Flags&FlagSyncing != 0 && len(s.pag
 
 // PageCount is the number of staged pages.
 func (s *Staged) PageCount() int { return len(s.pages) }
+
+// Pages are the indexes of the pages that Apply writes. One may come twice.
+func (s *Staged) Pages() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := 0; i < len(s.pages) && yield(int(s.pages[i].index)); i++ {
+		}
+	}
+}
 
 // discarder is an image that can give pages back to the host: they are zero then, and cost no memory.
 type discarder interface{ DiscardPages(first, n int) error }

@@ -411,6 +411,10 @@ func (x *session) epoch(e *checkpoint.Staged) error {
 	if unhurried {
 		e.Between = x.courtesy.GiveWay
 	}
+	forked := s.fork.Load()
+	if forked != nil {
+		x.keepFor(forked, e)
+	}
 	e.Apply(s.cfg.RAM)
 	if ack && unhurried { // output may begin to wait with the next epoch, which must not be delayed by applying this one
 		ackErr = x.write(&checkpoint.Ack{Epoch: e.Number, Digest: e.Digest})
@@ -419,6 +423,9 @@ func (x *session) epoch(e *checkpoint.Staged) error {
 	s.cfg.Disks.Commit(r, e.Term, e.Number, syncing)
 	e.Release()
 	x.whole = !syncing
+	if forked != nil {
+		x.beginFork(forked)
+	}
 	x.takeBase()
 	return ackErr
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
@@ -30,6 +31,7 @@ type Disks interface {
 	Look(disk int, offset int64, n int) (wait func() ([]byte, error))
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
 	Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
+	Freeze(keep func(disk int, offset, n int64) bool) (wait func() error)
 	Base() checkpoint.BaseID
 	TakeBase(checkpoint.BaseID) bool
 }
@@ -95,6 +97,7 @@ type Side struct {
 	silence *fencing.Silence
 	// streamHeard is when the accepted stream last gave a sign of life.
 	streamHeard atomic.Int64
+	fork        atomic.Pointer[fork.Origin] // nil: there is none
 
 	mu       sync.Mutex
 	core     *core.Core
@@ -145,6 +148,7 @@ func (s *Side) Close() {
 		return
 	}
 	s.closed = true
+	s.dropFork(errNoReplica)
 	s.again.Stop()
 	for _, x := range s.sessions {
 		x.abort()
@@ -190,6 +194,7 @@ func (s *Side) step(e core.Event) {
 		s.idle.Broadcast() // a stream may wait for it
 	}
 	if after := s.core.State(); after != before {
+		s.dropFork(endOfFork(after))
 		s.log.Info("role", zap.String("from", string(before)), zap.String("to", string(after)))
 	}
 }

@@ -44,6 +44,7 @@ type worker struct {
 	later    []job  // taken from the queue in the midst of applying, and not journalled
 	// interleave says that the jobs in the queue follow directly on the backlog.
 	interleave bool
+	keep       func(disk int, offset, n int64) bool // see Freeze; nil: nobody wants to know
 }
 
 type job struct {
@@ -375,6 +376,7 @@ func (w *worker) finished(n int) {
 }
 
 func (w *worker) apply(writes []checkpoint.DiskWrite) error {
+	w.tellKeeper(writes)
 	return w.withRoom(func() error {
 		n, err := applyWrites(w.disks, writes, w.pause)
 		w.applied += n

@@ -1,0 +1,12 @@
+// Package fork gives another process a replica as of one committed epoch, while the replica goes on.
+//
+// The replica's process has the Origin. It keeps the old content of pages and blocks before they are overwritten, and answers reads over a socket.
+// The other process has the Fork. It copies the guest's memory once, reads blocks of the disks as it needs them, and keeps what it writes to itself.
+//
+// Invariants. The socket is all that a fork has of the replica, and the only request is a read: it can change nothing there. Whoever applies an epoch
+// or takes the guest over never waits for a fork. A fork reads the bytes of its epoch or gets an error, never anything else. What both sides keep is
+// in memory, within a limit, so it takes no room from the guest's disks and ends with the processes.
+//
+// A private mapping of the replica's memory would save the copy. But the fork would have to touch each page before the replica may overwrite it, and
+// the guest's output would wait for the fork's process in each epoch.
+package fork

@@ -1,0 +1,147 @@
+package fork
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/pollux-ha/pollux/vmm/blockfile"
+)
+
+var (
+	// ErrOriginGone says that the replica's process has ended, or has not taken the order.
+	ErrOriginGone = errors.New("the replica's process does not answer any more")
+	errNonsense   = errors.New("the replica's process says what this program does not understand")
+)
+
+// Fork is a replica as of one epoch, for another process. Its methods are safe from any goroutine.
+type Fork struct {
+	Moment
+
+	conn  io.ReadWriter
+	alive context.Context // its cause is why the fork is over
+	end   context.CancelCauseFunc
+
+	asking   sync.Mutex  // one request at a time
+	wanted   chan []byte // where the next answer goes
+	answered chan struct{}
+	deaf     chan struct{} // closed when no answer is taken any more
+
+	writing sync.Mutex // guards room and the disks' layers
+	room    int64      // bytes that may be written yet
+}
+
+// Open waits for the moment of the origin at the other end. Up to room bytes can be written to the disks. Closing conn ends the fork.
+func Open(conn io.ReadWriter, room int64) (*Fork, error) {
+	f := &Fork{conn: conn, room: room, wanted: make(chan []byte, 1), answered: make(chan struct{}), deaf: make(chan struct{})}
+	h, err := f.next()
+	if err != nil {
+		return nil, err
+	}
+	body := make([]byte, h.Bytes)
+	if _, err := io.ReadFull(conn, body); err != nil {
+		return nil, ErrOriginGone
+	}
+	if h.Kind != saysMoment || json.Unmarshal(body, &f.Moment) != nil || len(f.Sizes) < firstDisk {
+		return nil, errNonsense
+	}
+	f.alive, f.end = context.WithCancelCause(context.Background())
+	go func() {
+		defer close(f.deaf)
+		f.end(f.listen())
+	}()
+	return f, nil
+}
+
+// Done is closed when the fork is over. Err says why.
+func (f *Fork) Done() <-chan struct{} { return f.alive.Done() }
+
+// Err is why the fork is over; nil: it is not.
+func (f *Fork) Err() error { return context.Cause(f.alive) }
+
+// next reads a header. The word that the fork is dropped comes as an error.
+func (f *Fork) next() (h header, err error) {
+	switch err := binary.Read(f.conn, binary.LittleEndian, &h); {
+	case err != nil:
+		return h, ErrOriginGone
+	case h.Bytes > saidMax:
+		return h, errNonsense
+	case h.Kind != saysDropped:
+		return h, nil
+	}
+	why := make([]byte, h.Bytes)
+	if _, err := io.ReadFull(f.conn, why); err != nil {
+		return h, ErrOriginGone
+	}
+	return h, errors.New(string(why))
+}
+
+// listen takes answers. It also listens while nothing is asked, to hear that the fork is dropped.
+func (f *Fork) listen() error {
+	for {
+		h, err := f.next()
+		if err != nil {
+			return err
+		}
+		var p []byte
+		select {
+		case p = <-f.wanted:
+		default:
+			return errNonsense
+		}
+		switch {
+		case h.Kind == saysZeros && h.Bytes == 0:
+			clear(p)
+		case h.Kind == saysData && int(h.Bytes) == len(p):
+			if _, err := io.ReadFull(f.conn, p); err != nil {
+				return ErrOriginGone
+			}
+		default:
+			return errNonsense
+		}
+		f.answered <- struct{}{}
+	}
+}
+
+// read reads from a volume as of the moment.
+func (f *Fork) read(volume int, p []byte, off int64) error {
+	f.asking.Lock()
+	defer f.asking.Unlock()
+	for len(p) > 0 && f.Err() == nil {
+		n := min(len(p), piece)
+		f.wanted <- p[:n]
+		// If that fails the origin has gone, and listen finds out why.
+		_ = binary.Write(f.conn, binary.LittleEndian, request{uint32(volume), uint32(n), off})
+		select {
+		case <-f.answered:
+		case <-f.deaf:
+		}
+		p, off = p[n:], off+int64(n)
+	}
+	return f.Err()
+}
+
+// CopyMemory fills memory that is all zero with the guest's, and leaves pages of zeros alone. It can be done once. tell hears how many bytes are there.
+func (f *Fork) CopyMemory(into []byte, tell func(done int64)) error {
+	if int64(len(into)) != f.Sizes[memoryVolume] {
+		return fmt.Errorf("the replica has %d bytes of memory, and its fork %d", f.Sizes[memoryVolume], len(into))
+	}
+	buf := make([]byte, piece)
+	for off := 0; off < len(into); off += piece {
+		p := buf[:min(piece, len(into)-off)]
+		if err := f.read(memoryVolume, p, int64(off)); err != nil {
+			return err
+		}
+		for at := 0; at < len(p); at += unit {
+			if page := p[at : at+unit]; !blockfile.IsZero(page) {
+				copy(into[off+at:], page)
+			}
+		}
+		tell(int64(off + len(p)))
+	}
+	return nil
+}

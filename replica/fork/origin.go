@@ -1,0 +1,236 @@
+package fork
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/vmm/courtesy"
+)
+
+const (
+	// epochPagesMax is how many pages are kept for one epoch. The next acknowledgement waits for that work.
+	epochPagesMax = 16384
+	// farewell is how long a fork has to read why it was dropped.
+	farewell = 10 * time.Second
+)
+
+// Why a fork is dropped.
+var (
+	ErrNoRoom  = errors.New("the guest has overwritten more than the fork has room to keep")
+	errTooBusy = fmt.Errorf("the guest has changed more than %d MiB of its memory in one epoch, and is not made to wait until that is kept", epochPagesMax*unit>>20)
+	errGone    = errors.New("the fork has ended")
+)
+
+// Conn leads to a fork.
+type Conn interface {
+	io.ReadWriteCloser
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+}
+
+// volume is the replica's memory or one of its disks.
+type volume struct {
+	now  *io.SectionReader
+	kept *layer // what has been overwritten since the moment
+	buf  []byte // of the one goroutine that writes to the volume
+}
+
+// Origin is the replica's end of a fork. Only Serve waits for the fork.
+type Origin struct {
+	conn    Conn
+	volumes []volume
+	room    atomic.Int64 // bytes that may be kept yet
+	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is kept
+	keeping sync.RWMutex // held for reading while something is kept, and for good when the layers are closed
+
+	alive context.Context // its cause is why the fork is dropped
+	drop  context.CancelCauseFunc
+
+	begun  atomic.Bool
+	moment chan func() (Moment, error)
+}
+
+// NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes for it, and drops it when ctx ends. Serve has to follow.
+func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks []*io.SectionReader, room int64) *Origin {
+	o := &Origin{conn: conn, moment: make(chan func() (Moment, error), 1)}
+	o.alive, o.drop = context.WithCancelCause(ctx)
+	o.room.Store(room)
+	for _, now := range append([]*io.SectionReader{memory}, disks...) {
+		kept, err := newLayer()
+		if err != nil {
+			o.drop(err)
+			break
+		}
+		o.volumes = append(o.volumes, volume{now, kept, make([]byte, piece)})
+	}
+	return o
+}
+
+// Drop gives the fork up, and returns at once. From then on it reads nothing, and nothing is kept. The first reason counts.
+func (o *Origin) Drop(why error) { o.drop(why) }
+
+// Dropped says whether the fork was given up.
+func (o *Origin) Dropped() bool { return o.alive.Err() != nil }
+
+// Begun says whether the fork has its moment.
+func (o *Origin) Begun() bool { return o.begun.Load() }
+
+// Begin makes what the memory holds now the fork's. KeepPages comes before each later write to it. frozen waits until the disks have come to the same
+// moment, from which on KeepBlocks comes before each write to them. It is called once.
+func (o *Origin) Begin(m Moment, frozen func() error) {
+	o.begun.Store(true)
+	o.moment <- func() (Moment, error) { return m, frozen() }
+}
+
+// KeepPages is called before the pages of an epoch are overwritten.
+func (o *Origin) KeepPages(pages iter.Seq[int]) {
+	if o.Dropped() || o.copied.Load() == o.volumes[memoryVolume].now.Size() {
+		return
+	}
+	kept := 0
+	for p := range pages {
+		off := int64(p) * unit
+		if off < o.copied.Load() || o.volumes[memoryVolume].kept.has(off) {
+			continue
+		}
+		if kept++; kept > epochPagesMax {
+			o.drop(errTooBusy)
+		}
+		if !o.keep(memoryVolume, off, unit) {
+			return
+		}
+	}
+}
+
+// KeepBlocks is called before a range of a disk is overwritten. False: the fork is dropped, and need not hear of further ones.
+func (o *Origin) KeepBlocks(disk int, off, n int64) bool { return o.keep(firstDisk+disk, off, n) }
+
+// keep saves those units of a range that are still as of the moment, or else drops the fork.
+func (o *Origin) keep(number int, off, n int64) bool {
+	if o.Dropped() || !o.keeping.TryRLock() {
+		return false
+	}
+	defer o.keeping.RUnlock()
+	v := &o.volumes[number]
+	at, end := units(off, n, v.now.Size()) // a disk may have grown since
+	for at < end && !o.Dropped() {
+		if v.kept.has(at) {
+			at += unit
+			continue
+		}
+		to := at + unit
+		for to < end && to-at < piece && !v.kept.has(to) {
+			to += unit
+		}
+		old := v.buf[:min(to, end)-at]
+		if o.room.Add(at-to) < 0 {
+			o.drop(ErrNoRoom)
+		} else if _, err := v.now.ReadAt(old, at); err != nil {
+			o.drop(fmt.Errorf("read what is about to be overwritten: %w", err))
+		} else if err := v.kept.put(old, at); err != nil {
+			o.drop(fmt.Errorf("keep what is about to be overwritten: %w", err))
+		}
+		at = to
+	}
+	return !o.Dropped()
+}
+
+// Serve answers the fork until it ends or is dropped, frees all that was kept, and says why it is over.
+func (o *Origin) Serve() error {
+	defer o.conn.Close()
+	hurried := make(chan struct{})
+	context.AfterFunc(o.alive, func() {
+		defer close(hurried)
+		_ = o.conn.SetReadDeadline(time.Unix(1, 0))
+		_ = o.conn.SetWriteDeadline(time.Now().Add(farewell)) // an answer that is under way is not cut off
+		o.keeping.Lock()
+		for _, v := range o.volumes {
+			v.kept.file.Close()
+		}
+	})
+	o.drop(o.answer())
+	why := context.Cause(o.alive)
+	_ = say(o.conn, saysDropped, []byte(why.Error())) // it may not be there any more
+	<-hurried
+	return why
+}
+
+func (o *Origin) answer() error {
+	if err := o.greet(); err != nil {
+		return err
+	}
+	runtime.LockOSThread() // whose waits for a processor are counted
+	defer runtime.UnlockOSThread()
+	rest, buf := courtesy.New(&courtesy.Thread{}, fencing.Boot), make([]byte, piece)
+	for {
+		var r request
+		if err := binary.Read(o.conn, binary.LittleEndian, &r); err != nil {
+			return errGone
+		}
+		rest.GiveWay()
+		p, err := o.read(r, buf)
+		if err != nil {
+			return err
+		}
+		if blockfile.IsZero(p) {
+			err = say(o.conn, saysZeros, nil)
+		} else {
+			err = say(o.conn, saysData, p)
+		}
+		if err != nil {
+			return errGone
+		}
+	}
+}
+
+// greet waits for the moment, and tells the fork of it.
+func (o *Origin) greet() error {
+	select {
+	case <-o.alive.Done():
+		return o.alive.Err()
+	case moment := <-o.moment:
+		m, err := moment()
+		if err != nil {
+			return fmt.Errorf("bring the disks to epoch %d: %w", m.Epoch, err)
+		}
+		for _, v := range o.volumes {
+			m.Sizes = append(m.Sizes, v.now.Size())
+		}
+		body, err := json.Marshal(m)
+		if err == nil && say(o.conn, saysMoment, body) != nil {
+			return errGone
+		}
+		return err
+	}
+}
+
+// read reads as of the moment. It takes no lock: a unit that is overwritten meanwhile has been kept before, and what is kept is looked at last.
+func (o *Origin) read(r request, buf []byte) ([]byte, error) {
+	if r.Volume >= uint32(len(o.volumes)) || r.Bytes > piece || r.Offset < 0 || r.Offset > o.volumes[r.Volume].now.Size()-int64(r.Bytes) ||
+		r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
+		return nil, fmt.Errorf("the fork asks for %d bytes at %d of volume %d, which it can't have", r.Bytes, r.Offset, r.Volume)
+	}
+	v, p := &o.volumes[r.Volume], buf[:r.Bytes]
+	_, err := v.now.ReadAt(p, r.Offset)
+	if err == nil {
+		err = v.kept.cover(p, r.Offset)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %d bytes at %d of volume %d: %w", r.Bytes, r.Offset, r.Volume, err)
+	}
+	if r.Volume == memoryVolume {
+		o.copied.Add(int64(r.Bytes))
+	}
+	return p, o.alive.Err() // since it was dropped, writes have not been kept
+}

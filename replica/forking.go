@@ -1,0 +1,69 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+// Why a Side drops a fork.
+var (
+	errTakesOver = errors.New("this host takes the guest over, which goes first")
+	errRefilled  = errors.New("the replica is being filled anew")
+	errNoReplica = errors.New("the replica has ended")
+	errNewerFork = errors.New("another fork has taken its place")
+)
+
+// Fork has the replica forked at the next whole epoch, which holds all that anybody has heard of the guest until now. The fork lasts only as long as
+// this side is a replica that may take over and does not. There is one at a time.
+func (s *Side) Fork(o *fork.Origin) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if state := s.core.State(); s.closed || state != core.Replica {
+		o.Drop(fmt.Errorf("this host has no whole replica of the guest just now (%s)", state))
+		return
+	}
+	s.dropFork(errNewerFork)
+	s.fork.Store(o)
+}
+
+// dropFork gives the fork up, if there is one; s.mu is held. It waits for nothing.
+func (s *Side) dropFork(why error) {
+	if o := s.fork.Swap(nil); o != nil {
+		o.Drop(why)
+	}
+}
+
+// endOfFork is why a fork can't go on with a replica that has come to another state.
+func endOfFork(now core.State) error {
+	switch now {
+	case core.Promoting, core.Activating:
+		return errTakesOver
+	case core.Syncing:
+		return errRefilled
+	}
+	return errNoReplica
+}
+
+// keepFor saves for a fork what an epoch is about to overwrite in memory. Nothing is read meanwhile, which must not count as the primary's silence.
+func (x *session) keepFor(o *fork.Origin, e *checkpoint.Staged) {
+	if o.Begun() {
+		x.deaf.Store(true)
+		defer x.deaf.Store(false)
+		o.KeepPages(e.Pages())
+	}
+}
+
+// beginFork gives a fork that waits for its moment the epoch that has just been applied, and forgets one that is over.
+func (x *session) beginFork(o *fork.Origin) {
+	s, i := x.s, x.s.image
+	switch {
+	case o.Dropped():
+		s.fork.CompareAndSwap(o, nil)
+	case !o.Begun() && x.whole && len(i.lost) == 0:
+		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived}, s.cfg.Disks.Freeze(o.KeepBlocks))
+	}
+}
