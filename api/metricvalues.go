@@ -38,6 +38,7 @@ func (e *exposition) cluster(v view) {
 		e.yes("pollux_guest_wanted", g.Desired == pact.DesiredRunning, g.Name)
 		e.yes("pollux_guest_running", runs(g.State), g.Name)
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
+		e.drills(g.Name, g.Drill)
 	}
 	for _, g := range v.Readiness.Guests {
 		e.yes("pollux_guest_ready", g.Ready, g.Name)

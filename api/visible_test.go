@@ -45,6 +45,9 @@ var seen = map[string]string{
 		coverage.Mark: Kind Text
 		coverage.Story: Guest Sentences State
 		coverage.Span: Primary Replica State Text
+		drill.Plan: Schedule Zone
+		drill.Request: Address From Probes
+		drill.Result: Host ID Reason State
 		health.Reason: Code Host Remedy Text
 		link.DiskHealth: Reason
 		link.Backup: Error Note Path
@@ -77,6 +80,7 @@ var seen = map[string]string{
 		alarms.Alarm: Detail
 		console.DeliveryFailure: Error
 		console.GuestConsole: Text
+		drill.Result: Said
 		pact.Spec: Cmdline
 		hostinfo.FenceDevice: Error
 		hostinfo.FenceReport: Detail`,

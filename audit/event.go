@@ -46,13 +46,15 @@ const (
 	LogBreak    Kind = "log-break"  // somebody has moved, cut or replaced the log: reason, and the last line before that: through, hash
 	// `pollux qualify` has made a report: verdict, summary, machines, version, and the report's file and sha256.
 	Qualification Kind = "qualification"
+	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
+	Drill Kind = "drill"
 )
 
 // Kinds are all of them.
 func Kinds() []Kind {
 	return []Kind{
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
-		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
+		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification, Drill,
 	}
 }
 

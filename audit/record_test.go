@@ -135,7 +135,7 @@ func TestWhatIsNotCounted(t *testing.T) {
 	defer l.Close()
 	want := 0
 	for range 30 {
-		for _, kind := range []Kind{Operator, Qualification, GuestDump, GuestBackup} {
+		for _, kind := range []Kind{Operator, Qualification, Drill, GuestDump, GuestBackup} {
 			mustRecord(t, l, Event{Kind: kind, Guest: "db", Actor: "eve", Detail: map[string]any{"what": "stop"}})
 			want++
 		}

@@ -171,6 +171,8 @@ type Guest struct {
 	Assignment pact.Assignment `json:"assignment"`
 	// Objective is how long it may be unprotected or down in a month; missing where it has none.
 	Objective *Objective `json:"objective,omitempty"`
+	// Drill is what has come of its drills, and their plan; missing where it has neither.
+	Drill *DrillStatus `json:"drill,omitempty"`
 	// CPU is the processor that the guest sees; missing where it sees whatever its host has.
 	CPU *CPU `json:"cpu,omitempty"`
 	// Processes are the data-plane processes on all hosts that answered.

@@ -13,7 +13,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/guests/ledger"
-	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/boot"
 	"github.com/pollux-ha/pollux/vmm/cpu"
@@ -29,7 +28,7 @@ const builtinLedger = "builtin:ledger"
 const kernelMax = 1 << 30
 
 // machineConfig describes the machine of the configured guest.
-func machineConfig(cfg link.ProcessConfig, disks []*store.Disk, openTap tapOpener) (vmm.Config, error) {
+func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap tapOpener) (vmm.Config, error) {
 	m := vmm.Config{
 		MemoryBytes: cfg.Spec.MemoryBytes, CPUs: cfg.Spec.CPUs, Cmdline: cfg.Spec.Cmdline, PinCPUs: cfg.PinCPUs, HugePages: cfg.HugePages,
 	}

@@ -31,7 +31,7 @@ func (p *process) hello() []link.Message {
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams}
+	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams}
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -138,6 +138,9 @@ func (p *process) follow(o link.Order, file *os.File) {
 		file = nil
 	case link.OrderBackup:
 		p.backUp(o, file)
+		file = nil
+	case link.OrderFork:
+		p.serveFork(o.Fork, file)
 		file = nil
 	case link.OrderKill:
 		e.Kill("by order")

@@ -25,7 +25,7 @@ const eventsPerPage = 100
 var kinds = []string{
 	string(audit.Takeover), string(audit.Switchover), string(audit.Protect), string(audit.GoSolo), string(audit.Surrender), string(audit.Fault), string(audit.Heal),
 	string(audit.Fence), string(audit.GuestStart), string(audit.GuestStop), string(audit.GuestReset), string(audit.Operator), string(audit.Access),
-	string(audit.Membership), string(audit.DaemonStart), string(audit.DaemonStop), string(audit.Qualification),
+	string(audit.Membership), string(audit.DaemonStart), string(audit.DaemonStop), string(audit.Qualification), string(audit.Drill),
 }
 
 // line is an event as people read it.

@@ -107,6 +107,7 @@ var orders = []order[*console.Guest]{
 		}},
 	{ID: "dump", Rare: true, Title: "Write its memory to a file", Admin: true, Notice: "The memory of %[1]s, which stands still after a crash, is written to a new file on %[2]s.", fits: stands,
 		Fields: []guestField{{Name: "path", Label: "File on the host", Must: true}}, body: text("path")},
+	drillOrder, stopDrillOrder,
 	{ID: "fault", Rare: true, Title: "Inject a fault", Admin: true, Typed: true, Notice: "The process that runs %[1]s is killed, to see the other host take over. If %[1]s is not protected, its users lose it.",
 		fits: runs, body: func(g *console.Guest, _ url.Values) (map[string]any, error) {
 			return map[string]any{"fault": "process", "process": map[string]any{"kind": "kill"}, "confirm": g.Name}, nil
@@ -131,6 +132,7 @@ var orders = []order[*console.Guest]{
 			n, err := measure(q, "minutes", 60)
 			return map[string]any{"unprotected_max_seconds": int64(n), "count_maintenance": q.Get("maintenance") == "counts"}, err
 		}},
+	drillPlanOrder,
 	{ID: "start-after", Title: "Start order", Admin: true, Setting: true, Notice: "%[1]s starts after these guests, and stops before them.",
 		Fields: []guestField{{Name: "start_after", Label: "Guests that are up before", Help: "Names with commas between them", Now: func(g *console.Guest) string { return strings.Join(g.Spec.StartAfter, ", ") }}}, body: list("start_after")},
 	{ID: "stop-timeout", Title: "Time to shut down", Admin: true, Setting: true, Notice: "%[1]s is stopped by force if it needs longer than this after its power button.",

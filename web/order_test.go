@@ -45,6 +45,8 @@ func TestOrders(t *testing.T) {
 		{"/guests/ehr-web/do/objective", url.Values{"minutes": {"30"}, "maintenance": {"counts"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/objective", Body: m{"unprotected_max_seconds": 1800.0, "count_maintenance": true}}},
 		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"what has changed since the last backup there"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv", "series": true}}},
 		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"the whole disks, as raw files"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv", "series": false}}},
+		{"/guests/ehr-web/do/drill", url.Values{"address": {"10.0.0.5/24"}, "probes": {"tcp:443  command:sql"}, "timeout_seconds": {"60"}, "room_bytes": {"2"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/drill",
+			Body: m{"address": "10.0.0.5/24", "from": "", "probes": []any{"tcp:443", "command:sql"}, "card": 0.0, "timeout_seconds": 60.0, "room_bytes": 2097152.0}}},
 		{"/guests/nobody/do/switchover", nil, nil},
 		{"/guests/ehr-web/do/dance", nil, nil},
 		{"/users/ben/remove", url.Values{"name": {"be"}}, nil},

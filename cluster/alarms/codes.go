@@ -10,6 +10,8 @@ const (
 	ObjectiveMissed = "objective-missed"  // it was without protection for too long in this month
 	ObjectiveAtRisk = "objective-at-risk" // nearly so
 
+	DrillOverdue = "drill-overdue" // a drill of its plan has not passed
+
 	NoMajority     = "no-majority"      // nothing can be decided
 	NoSpareVoter   = "no-spare-voter"   // after the next loss of a voter nothing can be decided
 	NoWitness      = "no-witness"       //
@@ -79,6 +81,8 @@ var kinds = map[string]kind{
 
 	ObjectiveMissed: {Careful, "a-guest-was-unprotected-for-too-long"},
 	ObjectiveAtRisk: {Careful, "a-guest-was-unprotected-for-too-long"},
+
+	DrillOverdue: {Careful, "a-drill-is-overdue"},
 
 	NoMajority:     {Act, "no-majority-of-the-voters"},
 	NoSpareVoter:   {Careful, "the-next-loss-of-a-voter-leaves-no-majority"},

@@ -63,6 +63,8 @@ type Config struct {
 	DataPlane DataPlane `toml:"dataplane"`
 	// Files says which files of this machine guests may have.
 	Files Files `toml:"files"`
+	// Drills has the commands that drills may run here.
+	Drills Drills `toml:"drills"`
 
 	// Login says where users come from whom the cluster does not know by itself.
 	Login Login `toml:"login"`
@@ -328,7 +330,7 @@ func (c Config) Validate() error {
 		"timeouts.raft_lease = %q must lie between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
 	need(t.Silence == 0 || t.StreamHeartbeat == 0 || t.Silence >= 2*t.StreamHeartbeat,
 		"timeouts.silence = %q must be at least twice stream_heartbeat (%v)", t.Silence, t.StreamHeartbeat)
-	errs = append(errs, c.validateAPI(), c.Files.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate())
+	errs = append(errs, c.validateAPI(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

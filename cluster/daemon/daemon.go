@@ -314,6 +314,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
 		d.tasks.Begin(d.guests.Trials.Watch)
+		d.tasks.Begin(d.guests.Drills.Watch)
 		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
 	}
 	d.log.Info("daemon is up", zap.String("name", d.name), zap.String("role", string(d.role)), zap.String("cluster_address", d.cfg.ClusterAddress))

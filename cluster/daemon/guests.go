@@ -4,6 +4,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
@@ -19,6 +20,7 @@ type Guests struct {
 	Consoles   *consoles.Consoles // reads what they have written to their consoles
 	Faults     *trials.Faults     // has faults happen to them
 	Trials     *trials.Trials     // keeps those that are made to be taken over
+	Drills     *drills.Drills     // runs forks of their replicas
 	Hosts      *hosting.Hosts     // knows which hosts can have them
 	Processors *processors.Processors
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
@@ -27,7 +29,8 @@ type Guests struct {
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = processors.New(d.name, d.cpu, d.node)
-	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records})
+	g.Orders = orders.New(orders.Parts{Drills: g.Drills, Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -72,6 +73,7 @@ func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
 	objectives := coverage.Objectives(d.node.Documents(coverage.ObjectiveKind))
 	for _, a := range guests {
 		g := told.Guest(*a, judge(*a))
+		g.Drill = drills.Status(d.node, a)
 		if o, has := objectives[a.Guest]; has {
 			g.Objective = &o
 		}
@@ -87,6 +89,7 @@ func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]HostInfo) pict
 	if _, exists := d.node.Guest(a.Guest); !exists {
 		return g
 	}
+	g.Drill = drills.Status(d.node, &a)
 	if o, has := coverage.Objectives([]board.Document{d.node.Document(coverage.ObjectiveKind, a.Guest)})[a.Guest]; has {
 		g.Objective = &o
 	}

@@ -89,6 +89,8 @@ type Order struct {
 	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
+
+	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
 }
 
 // Hello introduces a process.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -22,6 +23,7 @@ type Guest struct {
 	Forced    string            // why it was stopped by force the last time, until it starts again
 	OldCopies []OldCopy
 	Objective *coverage.Objective // nil: it has none
+	Drill     *drill.Status       // nil: it has had none, and none is planned
 }
 
 // Process is a process of a guest, on one of its hosts.

@@ -33,6 +33,19 @@ func newDataplaneCommand() *cobra.Command {
 	return cmd
 }
 
+// newForkCommand is what the daemon starts for a drill.
+func newForkCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    link.ForkCommand,
+		Short:  "Run a fork of a guest's replica (started by the host daemon)",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return dataplane.Fork(cmd.InOrStdin(), cmd.OutOrStdout())
+		},
+	}
+}
+
 // newScribeCommand is what such a process starts to have its events written.
 func newScribeCommand() *cobra.Command {
 	var s dataplane.Scribe

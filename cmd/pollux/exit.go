@@ -40,8 +40,8 @@ const exitCodesHelp = `Exit codes:
    9  refused: the state does not allow it
   10  the daemon does not answer, or asks for fewer requests
   11  the token is not good, or its user's role does not reach that far
-  12  the machines that were qualified are not fit
-  13  whether they are could not be found out
+  12  the machines that were qualified are not fit, or a drill has failed
+  13  whether they are could not be found out, or a drill was broken off
   14  a member of the cluster has a trouble: its disk, its clock or its version`
 
 var exitCodes = map[console.Code]int{

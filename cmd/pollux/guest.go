@@ -26,6 +26,7 @@ func (p *program) guestCommand() *cobra.Command {
 		p.guestResetCommand(), p.guestDumpCommand(), p.guestBackupCommand(), p.guestAgentCommand(), p.guestConsoleCommand(), p.guestBalloonCommand(),
 		p.guestListCommand(), p.guestStatusCommand(), p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestCPUCommand(), p.guestSlowCommand(), p.guestPanicCommand(), p.guestSwitchControlCommand(), p.guestCDROMCommand(),
 		p.guestSetCommand(), p.guestStopTimeoutCommand(), p.guestObjectiveCommand(), p.guestStartAfterCommand(), p.guestHostsCommand(),
+		p.guestDrillCommand(),
 		p.guestRenewCommand(),
 	)
 	return cmd

@@ -7,5 +7,5 @@ func (p *program) addRooms(root *cobra.Command, add func(group string, commands 
 	add("guests", p.diskCommand())
 	add("cluster", p.alertCommand())
 	add("try", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
-	root.AddCommand(newDataplaneCommand(), newScribeCommand(), manPagesCommand())
+	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), manPagesCommand())
 }

@@ -233,6 +233,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	if c := g.CPU; c != nil {
 		fmt.Fprintln(w, " ", describeCPU(c))
 	}
+	drillDetails(w, g.Drill)
 	for _, p := range g.Processes {
 		fmt.Fprintf(w, "\nprocess %d on %s (%s)", p.PID, p.Host, p.Incarnation)
 		if p.Outdated {

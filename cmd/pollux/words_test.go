@@ -58,6 +58,7 @@ var commandLines = map[string]string{
 	"fence test":            "ehr",
 	"guest agent":           "ehr info",
 	"guest backup":          "ehr /srv --dry-run",
+	"guest drill":           "ehr --address 10.0.0.5/24 --probe tcp:443 --dry-run",
 	"guest balloon":         "ehr 64M",
 	"guest cdrom":           "ehr --eject",
 	"guest cpu":             "ehr --cpu host",

@@ -40,6 +40,9 @@ var (
 	machine = rule{
 		what: "a machine's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "host-1",
 	}
+	probe = rule{
+		what: "a probe's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "ehr-sql",
+	}
 	user = rule{
 		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", most: 63,
 		inside: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, ends: true, example: "jane.doe",
@@ -83,6 +86,9 @@ func Guest(name string) error { return guest.check(name) }
 
 // Machine says what is wrong with the name of a member of the cluster: a DNS label in lower case.
 func Machine(name string) error { return machine.check(name) }
+
+// Probe says why a command that drills run can't have that name.
+func Probe(name string) error { return probe.check(name) }
 
 // User says what is wrong with the name of a user of the API.
 func User(name string) error { return user.check(name) }

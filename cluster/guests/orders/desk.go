@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -27,6 +28,7 @@ type Parts struct {
 	Role       pki.Role // the daemon's own
 	Node       *consensus.Node
 	Keepers    *keeper.Host
+	Drills     *drills.Drills
 	Peers      *peers.Client
 	Log        *operators.Log
 	Signatures *operators.Signatures
@@ -113,6 +115,13 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 		k.Retry()
 	case Switchover:
 		return k.Switchover(ctx)
+	case Drill:
+		if o.Drill == nil {
+			return refusal.NoOrder(o.Kind)
+		}
+		return d.p.Drills.Begin(ctx, o.Guest, o.DrillID, *o.Drill)
+	case StopDrill:
+		return d.p.Drills.Stop(ctx, o.Guest, o.Operator)
 	case Balloon:
 		return k.TellPrimary(ctx, link.Order{Kind: link.OrderBalloon, MemoryBytes: o.MemoryBytes})
 	case link.OrderReset, link.OrderDump, link.OrderRelease:

@@ -2,6 +2,7 @@ package orders
 
 import (
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -14,6 +15,8 @@ const (
 	Protect    = "protect" // look for a replica once more
 	Switchover = "switchover"
 	Balloon    = "balloon"
+	Drill      = "drill"
+	StopDrill  = "stop-drill"
 	// BackupSeries is link.OrderBackup with files that build on the last ones. An earlier version must not take it for the other.
 	BackupSeries = "backup-series"
 )
@@ -34,6 +37,9 @@ type Order struct {
 	LinkFault    *link.LinkFault `json:"link_fault,omitempty"`
 	// ProcessFault is of link.OrderProcessFault.
 	ProcessFault *link.ProcessFault `json:"process_fault,omitempty"`
+	// Drill and DrillID are of Drill.
+	Drill   *drill.Request `json:"drill,omitempty"`
+	DrillID string         `json:"drill_id,omitempty"`
 	// Index is what the host's own log must have come to before the order makes sense.
 	Index uint64 `json:"index,omitempty"`
 	// Term is the guest's, as whoever has chosen the host knows it. A host that learns a moment later what it has become for the guest waits for that.
@@ -63,6 +69,8 @@ var rules = map[string]rule{
 	Protect:                {forOperators, false},
 	Switchover:             {forOperators, true},
 	Balloon:                {forOperators, true},
+	Drill:                  {forOperators, true},
+	StopDrill:              {forOperators, false},
 	link.OrderReset:        {forOperators, true},
 	link.OrderDump:         {forAdministrators, true},
 	link.OrderBackup:       {forAdministrators, true},
@@ -94,5 +102,7 @@ func (o Order) detail() map[string]any {
 	set("how", o.DiskFault, o.DiskFault != nil)
 	set("how", o.LinkFault, o.LinkFault != nil)
 	set("how", o.ProcessFault, o.ProcessFault != nil)
+	set("how", o.Drill, o.Drill != nil)
+	set("id", o.DrillID, o.DrillID != "")
 	return detail
 }

@@ -19,6 +19,11 @@ type Memory struct {
 	Kills            uint64 // processes that were killed for want of memory, the host's or a control group's
 }
 
+// Spare is how many bytes the host can give to something that guests can do without. It keeps clear of the warning by twice as much again.
+func (m Memory) Spare() (bytes uint64, known bool) {
+	return (m.Available - min(m.Available, 3*m.Total/lowMemory)) << 10, m.Total != 0
+}
+
 // Shortage decides when a host has too little memory.
 type Shortage struct {
 	known bool

@@ -43,6 +43,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 		all = append(all, unfit(g)...)
 		all = append(all, disks(g)...)
 		all = append(all, behaviour(g)...)
+		all = append(all, overdueDrill(g)...)
 		for _, a := range cards(g, f.Hosts) {
 			a.Because = explain.alarm(&a)
 			all = append(all, a)

@@ -32,6 +32,9 @@ const processNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWIPC | unix.CLONE_NEWU
 // guest's but the group of all of them.
 const guestUsers = 1 << 16
 
+// forkUser is the last number of the range. It is that of the one fork that a host runs at a time.
+const forkUser = guestUsers - 1
+
 // certificates are the files of pki/ that a process needs, in the order in which they are replaced: whoever sees a new
 // certificate finds its key there already.
 var certificates = []string{pki.RevokedFile, "host.key", "ca.crt", "host.crt"}
@@ -75,7 +78,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := c.cfg.DataPlane.FirstUser
-	ours := func(gid uint32) bool { return gid > first && gid-first < guestUsers }
+	ours := func(gid uint32) bool { return gid > first && gid-first < forkUser }
 	if gid, err := disks.Group(dir); err != nil {
 		return 0, fmt.Errorf("look at the guest's directory: %w", err)
 	} else if ours(gid) {

@@ -1,0 +1,30 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/base/names"
+)
+
+// Drills is what this host offers to those who order drills.
+type Drills struct {
+	// Commands are programs with their arguments, by the names under which a drill may run them as probes. They run as the daemon's user, so nobody
+	// can give one by the API.
+	Commands map[string][]string `toml:"commands,omitempty"`
+}
+
+func (d Drills) validate() error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(d.Commands)) {
+		if err := names.Probe(name); err != nil {
+			errs = append(errs, fmt.Errorf("drills.commands: %w", err))
+		} else if argv := d.Commands[name]; len(argv) == 0 || !filepath.IsAbs(argv[0]) {
+			errs = append(errs, fmt.Errorf(`drills.commands.%s: give the absolute path of a program and its arguments, like ["/usr/bin/pg_isready", "-h", "10.0.0.5"]`, name))
+		}
+	}
+	return errors.Join(errs...)
+}

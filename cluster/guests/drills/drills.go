@@ -1,0 +1,241 @@
+// Package drills runs drills of the guests whose replicas are on this host, by an order or by their plans.
+//
+// Invariants. A host runs one drill at a time, and only while it has memory to spare. Each drill that has begun gets an outcome on the board and an
+// event, if need be from the next daemon. Nothing waits for a drill but whoever has ordered it.
+package drills
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/watch"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// lookEvery is how often plans are looked at.
+const lookEvery = 2 * time.Second
+
+// Parts are what Drills get from their daemon.
+type Parts struct {
+	Config  *config.Config
+	Log     *zap.Logger
+	Tasks   *tasks.Group
+	Node    *consensus.Node
+	Keepers *keeper.Host
+	Records *records.Recorder
+}
+
+// Drills are this host's.
+type Drills struct {
+	p Parts
+
+	mu      sync.Mutex
+	current *run // nil: none is under way
+}
+
+// New makes Drills.
+func New(p Parts) *Drills { return &Drills{p: p} }
+
+// Status is what a member knows of a guest's drills; nil: there were none, and none is planned.
+func Status(node *consensus.Node, a *pact.Assignment) *drill.Status {
+	return drill.Of(a, node.Document(drill.RecordKind, a.Guest), node.Document(drill.PlanKind, a.Guest), time.Now())
+}
+
+// Check says why a guest can't be drilled, as far as every member can tell.
+func Check(a pact.Assignment, r drill.Request) (drill.Setup, error) {
+	s, err := r.For(a.Spec)
+	if err != nil {
+		return s, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	}
+	if a.Mode != pact.Protected {
+		return s, fmt.Errorf("%w: it is %s, and a drill is made of its replica", refusal.ErrUnprotected, a.Mode)
+	}
+	return s, nil
+}
+
+// Begin begins a drill. When it returns, the board has it.
+func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) error {
+	a, err := d.p.Node.Find(guest)
+	if err != nil {
+		return err
+	}
+	if last := d.underWay(); last != nil && last.ctx.Err() != nil { // whoever has just heard of its outcome may order the next one
+		select {
+		case <-last.over:
+		case <-ctx.Done():
+		}
+	}
+	r, err := d.claim(a, id, q)
+	if err != nil {
+		return err
+	}
+	if r.setup, err = d.check(a, q); err != nil {
+		d.release(r)
+		return err
+	}
+	return d.start(ctx, r, nil)
+}
+
+// Stop breaks a guest's drill off, and returns when it is over.
+func (d *Drills) Stop(ctx context.Context, guest, operator string) error {
+	r := d.underWay()
+	if r == nil || r.guest.Guest != guest {
+		return fmt.Errorf("%w: no drill of the guest is under way on %s", refusal.ErrRefused, d.p.Config.Name)
+	}
+	r.stop(fmt.Errorf("%s has stopped it", operator))
+	select {
+	case <-r.over:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (d *Drills) underWay() *run {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.current
+}
+
+// claim makes a drill this host's one, until release.
+func (d *Drills) claim(a pact.Assignment, id string, q drill.Request) (*run, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.current != nil {
+		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is under way", refusal.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
+	}
+	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying}}
+	r.ctx, r.stop = context.WithCancelCause(d.p.Tasks.Context())
+	d.current = r
+	return r, nil
+}
+
+func (d *Drills) release(r *run) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r.stop(nil)
+	d.current = nil
+	close(r.over)
+}
+
+// check adds to Check what only this host knows.
+func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) {
+	s, err := Check(a, q)
+	if err != nil {
+		return s, err
+	}
+	host, commands := d.p.Config.Name, d.p.Config.Drills.Commands
+	if a.Replica.Host != host {
+		return s, fmt.Errorf("%w: the guest's replica is not on %s any more: give the order again", refusal.ErrRefused, host)
+	}
+	for _, p := range s.Probes {
+		if p.Command != "" && commands[p.Command] == nil {
+			return s, fmt.Errorf("%w: the configuration of %s has no command %q under [drills.commands]; it has [%s]",
+				refusal.ErrRefused, host, p.Command, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
+		}
+	}
+	if spare, known := watch.ReadMemory("/proc").Spare(); known && spare < s.MemoryBytes {
+		return s, fmt.Errorf("%w: the drill may take %d MiB of memory, the guest's and twice its room, and %s can spare %d MiB: give it less room, or free memory there",
+			refusal.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
+	}
+	_, err = d.p.Keepers.Forkable(a)
+	return s, err
+}
+
+// start posts a drill that was claimed, and has it run. With unfit it is broken off at once, for that reason.
+func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
+	err := d.post(ctx, &r.guest, r.result, true)
+	if unfit != nil {
+		r.stop(unfit)
+	}
+	if err == nil && !d.p.Tasks.Begin(r.toItsEnd) {
+		err = refusal.ErrEnding
+	}
+	if err != nil {
+		d.release(r)
+	}
+	return err
+}
+
+// post has all members know how far a drill is. Only a first word replaces another drill's.
+func (d *Drills) post(ctx context.Context, a *pact.Assignment, r drill.Result, first bool) error {
+	old := d.p.Node.Document(drill.RecordKind, a.Guest)
+	record := drill.RecordOf(a, old)
+	if !first && (record.Last == nil || record.Last.ID != r.ID || record.Last.Over()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.p.Config.Timeouts.Propose.D())
+	defer cancel()
+	return d.p.Node.Post(ctx, old, record.With(r, time.Now()), "")
+}
+
+// Watch begins the drills that are due here, closes those that an earlier daemon has left, and forgets those of deleted guests, until this daemon's end.
+func (d *Drills) Watch() {
+	for ctx := d.p.Tasks.Context(); throttle.Sleep(ctx, lookEvery); {
+		if !d.p.Node.Current() {
+			continue
+		}
+		for _, document := range slices.Concat(d.p.Node.Documents(drill.RecordKind), d.p.Node.Documents(drill.PlanKind)) {
+			var err error
+			if a, exists := d.p.Node.Guest(document.Name); exists {
+				err = d.look(ctx, a)
+			} else {
+				err = d.p.Node.Post(ctx, document, nil, "")
+			}
+			if err != nil {
+				d.p.Log.Debug("the board takes no word of a drill now", zap.String("guest", document.Name), zap.Error(err))
+				break
+			}
+		}
+	}
+}
+
+// look does what a guest's drills need of this host. While another drill is under way here, that has to wait.
+func (d *Drills) look(ctx context.Context, a pact.Assignment) error {
+	host := d.p.Config.Name
+	d.mu.Lock() // no drill begins or ends meanwhile
+	busy, last := d.current != nil, drill.RecordOf(&a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
+	d.mu.Unlock()
+	if busy {
+		return nil
+	}
+	if last != nil && last.Host == host && !last.Over() {
+		last.State, last.Reason = drill.BrokenOff, "the daemon of that host has ended meanwhile"
+		err := d.post(ctx, &a, *last, false)
+		if err == nil {
+			d.note(&a, *last, "")
+		}
+		return err
+	}
+	s := Status(d.p.Node, &a)
+	if a.Mode != pact.Protected || a.Replica.Host != host || !s.Due(time.Now()) {
+		return nil
+	}
+	setup, unfit := d.check(a, s.Plan.Request)
+	if errors.Is(unfit, refusal.ErrUnreachable) {
+		return nil // the daemon has only just started
+	}
+	r, err := d.claim(a, rand.Text(), s.Plan.Request)
+	if err != nil {
+		return nil // somebody has just ordered one
+	}
+	r.setup = setup
+	return d.start(ctx, r, unfit)
+}

@@ -1,0 +1,200 @@
+package drills
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/host/probes"
+	"github.com/pollux-ha/pollux/cluster/host/watch"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+const (
+	// memoryEvery is how often the host's memory is looked at during a drill, and postEvery how often the board may hear how far it is.
+	memoryEvery = 100 * time.Millisecond
+	postEvery   = time.Second
+	// forkGrace is how much longer than its drill a replica serves a fork, and how long a fork that was killed is waited for.
+	forkGrace = 30 * time.Second
+)
+
+// Why a drill ends.
+var (
+	errTime     = errors.New("its time is over")
+	errForkOver = errors.New("the fork is over")
+	errMemory   = errors.New("the host runs short of memory, which its guests need")
+)
+
+// run is a drill under way.
+type run struct {
+	d     *Drills
+	guest pact.Assignment
+	setup drill.Setup
+	ctx   context.Context // its cause is why the drill has to end
+	stop  context.CancelCauseFunc
+	over  chan struct{} // closed when the host is free for the next one
+
+	mu          sync.Mutex
+	result      drill.Result
+	confinement string // of the fork's process
+}
+
+// toItsEnd runs the drill, and tells its outcome.
+func (r *run) toItsEnd() {
+	defer r.d.release(r)
+	state, why := r.drill()
+	r.stop(nil)
+	if r.result.State = state; why != nil {
+		r.result.Reason = why.Error()
+	}
+	ctx := r.d.p.Tasks.Context()
+	if ctx.Err() != nil {
+		return // the next daemon finds it on the board
+	}
+	r.d.note(&r.guest, r.result, r.confinement)
+	for {
+		err := r.d.post(ctx, &r.guest, r.result, false)
+		if err == nil || !throttle.Sleep(ctx, postEvery) {
+			return
+		}
+		r.d.p.Log.Info("the board does not take a drill's outcome yet", zap.String("guest", r.guest.Guest), zap.Error(err))
+	}
+}
+
+// drill returns the outcome once nothing is left of the fork.
+func (r *run) drill() (drill.State, error) {
+	if r.ctx.Err() != nil {
+		return drill.BrokenOff, context.Cause(r.ctx)
+	}
+	began, q := time.Now(), r.result.Request
+	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTime)
+	defer cancel()
+	f, err := r.d.p.Keepers.Fork(r.guest, link.ForkConfig{
+		Limits: link.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace}, Neighbour: r.setup.From, Card: q.Card,
+	})
+	if err != nil {
+		return drill.BrokenOff, err
+	}
+	var beside sync.WaitGroup
+	beside.Go(func() { r.guard(ctx, f) })
+	beside.Go(func() { r.tell(ctx, f) })
+	unanswered := r.probe(ctx, f, began)
+	cause, state := context.Cause(ctx), f.State()
+	cancel()
+	f.Close()
+	beside.Wait()
+	select {
+	case <-f.Done():
+	case <-r.d.p.Tasks.Context().Done():
+	case <-time.After(forkGrace):
+	}
+	r.now(state)
+	return outcome(unanswered, cause, state, q.Timeout())
+}
+
+// outcome judges a drill by the probe that has not succeeded, by why the drill had to end, and by what the fork had said until then.
+func outcome(unanswered, cause error, f link.ForkState, limit time.Duration) (drill.State, error) {
+	switch {
+	case unanswered == nil:
+		return drill.Passed, nil
+	case f.Broken:
+		return drill.Failed, errors.New(f.Over)
+	case f.Over != "":
+		return drill.BrokenOff, errors.New(f.Over)
+	case !errors.Is(cause, errTime):
+		return drill.BrokenOff, cause
+	case !f.Runs:
+		return drill.BrokenOff, fmt.Errorf("%v were not enough to copy the guest's memory: give the drill more time", limit)
+	}
+	return drill.Failed, fmt.Errorf("within %v %w", limit, unanswered)
+}
+
+// probe waits for the fork to run, and for each probe to succeed. The error is there only once ctx has ended.
+func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error {
+	select {
+	case <-f.Runs():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	started := time.Now()
+	r.change(func(s *drill.Result) { s.State, s.CopySeconds = drill.Probing, started.Sub(began).Seconds() })
+	t := probes.Target{Guest: r.guest.Guest, Network: f.Network, Address: r.setup.Guest, Commands: r.d.p.Config.Drills.Commands}
+	for _, p := range r.setup.Probes {
+		if err := t.Await(ctx, p); err != nil {
+			if c, is := errors.AsType[probes.CommandError](err); is {
+				r.change(func(s *drill.Result) { s.Said = c.Said })
+			}
+			return fmt.Errorf("the probe %s has not succeeded: %w", p.Text, err)
+		}
+		r.change(func(s *drill.Result) { s.AnswerSeconds = append(s.AnswerSeconds, time.Since(started).Seconds()) })
+	}
+	return nil
+}
+
+// guard ends the drill when the fork is over, or the host needs the memory.
+func (r *run) guard(ctx context.Context, f *process.Fork) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.Done():
+			r.stop(errForkOver)
+		case <-time.After(memoryEvery):
+			if spare, known := watch.ReadMemory("/proc").Spare(); known && spare == 0 {
+				r.stop(errMemory)
+			}
+		}
+	}
+}
+
+// tell has the board know how far the drill is. A word that gets lost is said again.
+func (r *run) tell(ctx context.Context, f *process.Fork) {
+	for told := ""; throttle.Sleep(ctx, postEvery); {
+		if now := r.now(f.State()); now.Words() != told && r.d.post(ctx, &r.guest, now, false) == nil {
+			told = now.Words()
+		}
+	}
+}
+
+func (r *run) change(fn func(*drill.Result)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fn(&r.result)
+}
+
+// now is the result so far, with what the fork has said.
+func (r *run) now(f link.ForkState) drill.Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.result.Epoch, r.result.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
+	now := r.result
+	now.AnswerSeconds = slices.Clone(now.AnswerSeconds)
+	return now
+}
+
+// note writes the event of a drill that is over.
+func (d *Drills) note(a *pact.Assignment, r drill.Result, confinement string) {
+	detail := map[string]any{"id": r.ID, "outcome": string(r.State), "probes": r.Request.Probes}
+	if r.Epoch != 0 {
+		detail["epoch"] = uint64(r.Epoch)
+	}
+	if confinement != "" {
+		detail["confinement"] = confinement
+	}
+	if r.State == drill.Passed {
+		detail["copy_seconds"], detail["answer_seconds"] = r.CopySeconds, r.Answered()
+	} else {
+		detail["reason"] = r.Reason
+	}
+	d.p.Records.Note(audit.Drill, a.Guest, a.Term, detail)
+}

@@ -1,0 +1,32 @@
+package keeper
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Forkable finds the process that is a guest's replica on this host, or says why there is none that could be forked.
+func (h *Host) Forkable(a pact.Assignment) (*process.Process, error) {
+	p := h.Keeper(a.Guest).Process(a.Replica)
+	switch {
+	case p == nil || !p.Ready():
+		return nil, fmt.Errorf("%w: the replica's process on %s", refusal.ErrUnreachable, h.Config.Name)
+	case !p.Follows(link.OrderFork):
+		return nil, fmt.Errorf("%w: %w", refusal.ErrRefused, process.ErrNoFork)
+	}
+	return p, nil
+}
+
+// Fork starts a fork of a guest's replica on this host. c has its limits and its network.
+func (h *Host) Fork(a pact.Assignment, c link.ForkConfig) (*process.Fork, error) {
+	p, err := h.Forkable(a)
+	if err != nil {
+		return nil, err
+	}
+	c.BootFiles = h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
+	return h.processes.Fork(p, c, a.Spec.CDROM)
+}

@@ -1,0 +1,161 @@
+package process
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"syscall"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// ErrNoFork says that a process can't be forked. Until level 3: there are such processes.
+var ErrNoFork = errors.New("the replica's process is of an earlier version, which can't be forked: bring it to the installed one with `pollux guest renew`")
+
+const (
+	// forkWordsMax bounds a text of a fork's process, in bytes.
+	forkWordsMax = 400
+	// forkLogLines is how many of its lines the daemon's log gets that are no state: those of a crash.
+	forkLogLines = 40
+)
+
+// Fork is a process in which a fork of a replica runs, in a network namespace of its own. It ends with the daemon and with the replica's process, and
+// has no files.
+type Fork struct {
+	// Network is its network namespace.
+	Network *os.File
+
+	cmd   *exec.Cmd
+	leash io.Closer // its standard input
+	runs  chan struct{}
+	ended chan struct{}
+
+	mu    sync.Mutex
+	state link.ForkState
+}
+
+// Fork starts a fork of a replica's process. c lacks Process, and medium is what is in the guest's drive now. Close has to follow.
+func (h *Host) Fork(of *Process, c link.ForkConfig, medium pact.CDROM) (*Fork, error) {
+	own, err := link.ReadProcessConfig(of.path)
+	if err != nil {
+		return nil, err
+	}
+	c.Process = link.ProcessConfig{Guest: own.Guest, Cluster: own.Cluster, Spec: own.Spec, Firmware: own.Firmware, Confine: own.Confine}
+	c.Process.Spec.CDROM = medium
+	for i := range own.Spec.Nets {
+		c.Process.Taps = append(c.Process.Taps, link.ForkTap(i))
+	}
+	if own.Confine.User != 0 { // as the guest's user it could use up the threads that the replica may have
+		c.Process.Confine.User, c.Process.Confine.Group = h.cfg.DataPlane.FirstUser+forkUser, 0
+	}
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("make a socket for a fork: %w", err)
+	}
+	origin, socket := os.NewFile(uintptr(fds[0]), "fork"), os.NewFile(uintptr(fds[1]), "origin")
+	defer socket.Close()
+	f, err := startFork(of.program, c, socket, of.log)
+	if err != nil {
+		origin.Close()
+		return nil, fmt.Errorf("start the fork's process in a network namespace of its own: %w", err)
+	}
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	if of.hasEnded() {
+		origin.Close() // which the fork notices
+		return f, nil
+	}
+	of.orders = append(of.orders, link.Message{Order: &link.Order{Kind: link.OrderFork, Fork: &c.Limits}, File: origin})
+	of.wake()
+	return f, nil
+}
+
+func startFork(program []string, c link.ForkConfig, socket *os.File, log *zap.Logger) (*Fork, error) {
+	cmd := exec.Command(program[0], append(slices.Clone(program[1:]), link.ForkCommand)...)
+	cmd.ExtraFiles = []*os.File{socket}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET}
+	if c.Process.Confine.Root != "" {
+		cmd.SysProcAttr.Unshareflags = processNamespaces
+	}
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	f := &Fork{cmd: cmd, leash: in, runs: make(chan struct{}), ended: make(chan struct{})}
+	f.Network, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)) // before it is waited for, the number is its own
+	go f.listen(out, log)
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	go func() { _ = json.NewEncoder(in).Encode(c) }() // a process that has ended says why by that
+	return f, nil
+}
+
+// listen follows the process until its end.
+func (f *Fork) listen(out io.Reader, log *zap.Logger) {
+	defer close(f.ended)
+	running, others := sync.OnceFunc(func() { close(f.runs) }), 0
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		var s link.ForkState
+		if json.Unmarshal(lines.Bytes(), &s) != nil {
+			if others++; others <= forkLogLines {
+				log.Warn("a fork's process says", zap.String("line", plain.Short(lines.Text(), forkWordsMax)))
+			}
+			continue
+		}
+		s.Over, s.Confinement = plain.Short(s.Over, forkWordsMax), plain.Short(s.Confinement, forkWordsMax)
+		f.mu.Lock()
+		f.state = s
+		f.mu.Unlock()
+		if s.Runs {
+			running()
+		}
+	}
+	_ = f.cmd.Process.Kill() // it has ended, unless its line was too long
+	err := f.cmd.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state.Over == "" {
+		f.state.Over = fmt.Sprintf("the fork's process has ended (%v)", err)
+	}
+}
+
+// State is what the fork has said last. Once it has ended, Over says why.
+func (f *Fork) State() link.ForkState {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.state
+}
+
+// Runs is closed when the guest's processors run in the fork.
+func (f *Fork) Runs() <-chan struct{} { return f.runs }
+
+// Done is closed when the process has ended.
+func (f *Fork) Done() <-chan struct{} { return f.ended }
+
+// Close kills the process, and does not wait for its end.
+func (f *Fork) Close() {
+	_ = f.cmd.Process.Kill() // it may have ended
+	f.leash.Close()
+	f.Network.Close()
+}

@@ -1,0 +1,144 @@
+package dataplane
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// forkNice is how much later than guests a fork gets the host's processors (nice(1)).
+const forkNice = 10
+
+// brokenError says that a fork can't go on because of the guest itself, or of its state.
+type brokenError struct{ error }
+
+// forkProcess is a process in which a fork of a replica runs. It frees nothing: its end does.
+type forkProcess struct {
+	cfg   link.ForkConfig
+	end   context.CancelCauseFunc
+	state link.ForkState
+	told  chan link.ForkState
+}
+
+// Fork runs a fork of a replica (link.ForkCommand) until the daemon closes in, or the fork can't go on. The process has to end then.
+func Fork(in io.Reader, out io.Writer) error {
+	ctx, end := context.WithCancelCause(context.Background())
+	defer end(nil)
+	p := &forkProcess{end: end, told: make(chan link.ForkState)}
+	if err := json.NewDecoder(io.LimitReader(in, link.MaxMessageBytes)).Decode(&p.cfg); err != nil {
+		return fmt.Errorf("read what the daemon says of the fork: %w", err)
+	}
+	go func() {
+		_, _ = io.Copy(io.Discard, in)
+		end(errors.New("the daemon has gone"))
+	}()
+	go func() { end(p.run(os.NewFile(link.ForkSocket, "origin"))) }()
+	for say, last := json.NewEncoder(out), (link.ForkState{}); ; {
+		select {
+		case last = <-p.told:
+			if err := say.Encode(last); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			why := context.Cause(ctx)
+			last.Over, last.Broken = why.Error(), errors.As(why, new(brokenError))
+			return say.Encode(last)
+		}
+	}
+}
+
+// run returns why the fork is over.
+func (p *forkProcess) run(origin *os.File) error {
+	if err := comeLast(); err != nil {
+		return err
+	}
+	f, err := fork.Open(origin, p.cfg.Limits.RoomBytes)
+	if err != nil {
+		return err
+	}
+	m, err := p.makeMachine(f)
+	if err != nil {
+		return err
+	}
+	if p.state.Confinement, err = shutIn(p.cfg.Process, zap.NewNop()); err != nil {
+		return err
+	}
+	p.state.Epoch = f.Epoch
+	p.told <- p.state
+	ram := m.RAM().Bytes()
+	err = f.CopyMemory(ram, func(done int64) {
+		if percent := int(done * 100 / int64(len(ram))); percent != p.state.Copied {
+			p.state.Copied = percent
+			p.told <- p.state
+		}
+	})
+	if err != nil {
+		return err
+	}
+	// As in a takeover. So the VM generation ID stays, too: another one would have a domain controller wait for its partners.
+	if err = m.LoadState(f.State); err == nil {
+		m.AdvanceClock(fencing.Boot() - f.Arrived)
+		err = m.Start()
+	}
+	if err != nil && f.Err() == nil {
+		return brokenError{fmt.Errorf("the replica's state can't be run: %w", err)}
+	}
+	p.state.Runs = err == nil
+	p.told <- p.state
+	<-f.Done()
+	return f.Err()
+}
+
+// comeLast has guests go first where the host is short of processors, and this process killed first where it is short of memory.
+func comeLast() error {
+	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
+		return fmt.Errorf("make the fork the first to go when memory runs out: %w", err)
+	}
+	// It fails where the process is nicer already, or was built with cgo.
+	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, forkNice)
+	return nil
+}
+
+func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
+	cfg := p.cfg.Process
+	cfg.BootFiles = p.cfg.BootFiles
+	disks, err := f.Disks()
+	if err != nil {
+		return nil, err
+	}
+	if want := len(cfg.Spec.AllDisks()); len(disks) != want {
+		return nil, fmt.Errorf("the replica has %d disks, and the guest %d", len(disks), want)
+	}
+	if err := takeNamespace(); err != nil {
+		return nil, err
+	}
+	c, err := machineConfig(cfg, disks, openTap)
+	if err != nil {
+		return nil, err
+	}
+	if err := wireFork(p.cfg); err != nil {
+		return nil, err
+	}
+	wire := &forkWire{}
+	c.Output, c.Drive = wire, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
+	c.OnPower = func(e platform.PowerEvent) { p.end(brokenError{fmt.Errorf("the guest has stopped (%v)", e)}) }
+	c.OnFault = func(err error) { p.end(err) }
+	c.OnMemoryFault = func(vmm.MemoryFault) { p.end(errors.New("a page of the fork's own memory is damaged")) }
+	// The fork is over then, and run says why. The guest must not answer a probe with what it makes of the error.
+	c.OnDiskError = func(vmm.DiskError) (hold bool) { return true }
+	wire.machine, err = vmm.New(c)
+	return wire.machine, err
+}

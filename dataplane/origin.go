@@ -1,0 +1,33 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+var errForkTime = errors.New("the fork's time is over")
+
+// serveFork has this replica forked for the process at the other end of a socket, which hears why if that can't be. The socket is this process's from
+// now on.
+func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
+	if socket == nil || limits == nil {
+		socket.Close()
+		p.roles.Refused("the order to fork has come without its socket or its limits")
+		return
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)
+	ram := p.machine.RAM()
+	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store.Readers(), limits.RoomBytes)
+	p.roles.Side().Fork(o)
+	p.watchers.Go(func() {
+		defer cancel()
+		p.log.Info("a fork is over", zap.NamedError("why", o.Serve()))
+	})
+}
