@@ -67,6 +67,7 @@ func TestDrills(t *testing.T) {
 		return d.replica.Start() // which reads the commands
 	})
 	d.ownMoment()
+	d.planned()
 	if out, err := d.command("--probe", "command:power-off"); !exits(err, 12) || !strings.Contains(out, "the guest has stopped") {
 		t.Errorf("a drill in which the guest powers off: %v\n%s", err, out)
 	}
@@ -190,6 +191,19 @@ func (d *drilling) ownMoment() {
 	}
 	d.holds("key", "later")
 	d.holds("of-the-drill", "")
+}
+
+// planned gives the guest a plan like its last drill, and takes it away again. All members tell of both.
+func (d *drilling) planned() {
+	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); the next one is due"}, {"off", "passed with epoch"}} {
+		if _, err := d.replica.Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--schedule", c.schedule, "--zone", "UTC"); err != nil {
+			d.t.Fatal(err)
+		}
+		d.await(c.status, func() bool {
+			out, _ := d.Node("w").Command(d.t.Context(), "", "guest", "status", d.guest.Name)
+			return strings.Contains(out, c.status) && strings.Contains(out, "is due") == (c.schedule != "off")
+		})
+	}
 }
 
 // brokenOff has something happen in the middle of a drill that would never pass, and expects it to end for that reason.

@@ -91,6 +91,9 @@ func Night() *Site {
 	change(9, "unprotected", 0, 0, reason("network-lost", "b", "b has lost the guest's network lan", "plug in the cable of eno2, or run `ip link set eno2 up` on b"))
 	was["guests"].([]M)[8]["state"], was["guests"].([]M)[8]["primary"], was["guests"].([]M)[8]["replica"] = "stopped", "", ""
 	ready["guests"].([]M)[8]["state"], ready["guests"].([]M)[8]["ready"], ready["guests"].([]M)[8]["sentence"] = "stopped", false, "It is stopped."
+	probes := M{"address": "10.0.0.5/24", "probes": []string{"tcp:5432", "command:ehr-sql"}}
+	was["guests"].([]M)[0]["drill"] = M{"next": Began.Add(24 * time.Hour), "plan": M{"schedule": "daily 03:00", "zone": "Europe/Berlin", "request": probes},
+		"last": M{"id": "d1", "host": "a", "began": Began, "state": "probing", "epoch": 48211, "answer_seconds": []float64{0.002}, "request": probes}}
 	ready["sentence"], ready["safe"] = "2 of 12 guests would not survive the loss of host a.", false
 	ready["at_risk"] = []string{"pacs", "ris"}
 	ready["hosts"].([]M)[0]["may_end"], ready["hosts"].([]M)[0]["sentence"] = false, "Keep it on: pacs and ris have no other copy."

@@ -1,0 +1,95 @@
+package drills
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+func TestOutcome(t *testing.T) {
+	unanswered, runs := errors.New("the probe has not succeeded"), link.ForkState{Runs: true}
+	for _, c := range []struct {
+		unanswered, cause error
+		fork              link.ForkState
+		want              string
+	}{
+		{nil, nil, runs, "passed: <nil>"},
+		{nil, errForkOver, link.ForkState{Runs: true, Over: "dropped after the last answer"}, "passed: <nil>"},
+		{unanswered, errTime, runs, "failed: within 1m0s the probe has not succeeded"},
+		{unanswered, errForkOver, link.ForkState{Runs: true, Over: "crashed", Broken: true}, "failed: crashed"},
+		{unanswered, errForkOver, link.ForkState{Runs: true, Over: "no room"}, "broken-off: no room"},
+		{unanswered, errMemory, runs, "broken-off: the host runs short of memory"},
+		{unanswered, errTime, link.ForkState{Copied: 40}, "broken-off: 1m0s were not enough to copy"},
+	} {
+		state, why := outcome(c.unanswered, c.cause, c.fork, time.Minute)
+		if got := fmt.Sprintf("%s: %v", state, why); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s; want %s", got, c.want)
+		}
+	}
+}
+
+// replicaHost is the host b, which has the replica of the guest g by the log, and no processes.
+func replicaHost(t *testing.T, memory uint64) (*Drills, pact.Assignment) {
+	ctx, cancel := context.WithCancel(t.Context())
+	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: tasks.New(ctx), Node: consensustest.Alone(t, "b"), Records: records.New(zap.NewNop())}
+	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
+	p.Config.Timeouts.Propose = config.Duration(time.Minute)
+	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+	spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: memory, CPUs: 1, Nets: []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
+	consensustest.Guest(t, p.Node, "g", spec, pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning},
+		pact.Command{Kind: pact.Start, By: a}, pact.Command{Kind: pact.Protect, By: a, Replica: b, Epoch: 1})
+	g, _ := p.Node.Guest("g")
+	return New(p), g
+}
+
+func TestAHostWithoutTheMemoryRefuses(t *testing.T) {
+	d, g := replicaHost(t, 64<<20)
+	err := d.Begin(t.Context(), "g", "id", drill.Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, RoomBytes: 1 << 40})
+	if !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "can spare") || d.underWay() != nil || Status(d.p.Node, &g) != nil {
+		t.Errorf("a drill of 2 TiB: %v", err)
+	}
+}
+
+// A drill of a plan is begun once, and one that the host can't run is not passed over in silence.
+func TestAPlanIsFollowed(t *testing.T) {
+	d, g := replicaHost(t, 64<<20)
+	plan := drill.Plan{Created: g.Created, Schedule: "every 366d", Since: time.Now().AddDate(-3, 0, 0), Request: drill.Request{Address: "10.0.0.5/24", Probes: []string{"command:sql"}}}
+	if err := d.p.Node.Post(t.Context(), d.p.Node.Document(drill.PlanKind, "g"), plan, ""); err != nil {
+		t.Fatal(err)
+	}
+	look := func() *drill.Status {
+		if err := d.look(t.Context(), g); err != nil {
+			t.Fatal(err)
+		}
+		if r := d.underWay(); r != nil {
+			<-r.over
+		}
+		return Status(d.p.Node, &g)
+	}
+	d.p.Config.Name = "a"
+	if s := look(); s.Last != nil {
+		t.Fatalf("the primary's host drills: %+v", s.Last)
+	}
+	d.p.Config.Name = "b"
+	s := look()
+	if s.Last == nil || s.Last.State != drill.BrokenOff || !strings.Contains(s.Last.Reason, `no command "sql"`) || s.Overdue.IsZero() {
+		t.Fatalf("%+v, overdue since %v", s.Last, s.Overdue)
+	}
+	if again := look(); again.Last.ID != s.Last.ID {
+		t.Error("the drill is begun again before its next time")
+	}
+}
