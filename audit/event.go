@@ -46,6 +46,8 @@ const (
 	LogBreak    Kind = "log-break"  // somebody has moved, cut or replaced the log: reason, and the last line before that: through, hash
 	// `pollux qualify` has made a report: verdict, summary, machines, version, and the report's file and sha256.
 	Qualification Kind = "qualification"
+	// What a plan for backups has done: outcome, and path or error.
+	BackupPlan Kind = "backup-plan"
 	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
 	Drill Kind = "drill"
 )
@@ -54,7 +56,8 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
-		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification, Drill,
+		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
+		BackupPlan, Drill,
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/base/schedule"
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
@@ -204,7 +203,10 @@ func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (e
 	defer cancel()
 	q := console.DrillPlanRequest{Operator: operator(), DryRun: o.dryRun}
 	if o.schedule != noSchedule {
-		q.Schedule, q.Zone = o.schedule, cmp.Or(o.zone, alert.LocalZone())
+		q.Schedule = o.schedule
+		if q.Zone, err = zoneOr(o.zone); err != nil {
+			return err
+		}
 		if q.Drill, err = p.describeDrill(ctx, cmd, name, o); err != nil {
 			return err
 		}
