@@ -50,8 +50,7 @@ func replicaHost(t *testing.T, memory uint64) (*Drills, pact.Assignment) {
 	p.Config.Timeouts.Propose = config.Duration(time.Minute)
 	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
 	spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: memory, CPUs: 1, Nets: []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
-	consensustest.Guest(t, p.Node, "g", spec, pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning},
-		pact.Command{Kind: pact.Start, By: a}, pact.Command{Kind: pact.Protect, By: a, Replica: b, Epoch: 1})
+	consensustest.Guest(t, p.Node, "g", spec, pact.Command{Kind: pact.Start, By: a}, pact.Command{Kind: pact.Protect, By: a, Other: b, Epoch: 1})
 	g, _ := p.Node.Guest("g")
 	return New(p), g
 }

@@ -18,7 +18,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
@@ -51,6 +53,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		Log: operators.NewLog("a", events, noted, log), Signatures: operators.NewSignatures("a", node.SignedBy, noted, log),
 	}
 	p.Backups = backupjobs.New(backupjobs.Parts{Config: cfg, Node: node, Keepers: p.Keepers})
+	p.Drills = drills.New(drills.Parts{Config: cfg, Tasks: group, Node: node})
 	desk := New(p)
 	give := func(d *Desk, o Order) error {
 		body, err := json.Marshal(o)
@@ -61,7 +64,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		return err
 	}
 	for kind, r := range rules {
-		o := Order{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &link.ProcessFault{Kind: link.ProcessKilled}, DiskFault: &link.DiskFault{}}
+		o := Order{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &link.ProcessFault{Kind: link.ProcessKilled}, DiskFault: &link.DiskFault{}, Drill: &drill.Request{}}
 		// Nobody runs the guest, so that an order to its process fails.
 		if err := give(desk, o); err != nil && strings.Contains(err.Error(), "there is no order") {
 			t.Errorf("%s is not known: %v", kind, err)
