@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -23,8 +24,8 @@ import (
 	"github.com/pollux-ha/pollux/trial/testbed"
 )
 
-// drillOptions are those of all drills of the ledger.
-var drillOptions = []string{"--address", "10.77.0.10/24", "--room", "32M"}
+// drillOptions are those of all drills of the ledger. Probes come from the address of its real client, whose hardware address it remembers.
+var drillOptions = []string{"--address", "10.77.0.10/24", "--from", "10.77.0.100", "--room", "32M"}
 
 // drilling is a cluster whose guest is drilled, while a client counts in it on one connection.
 type drilling struct {
@@ -83,6 +84,10 @@ func TestDrills(t *testing.T) {
 	}
 
 	d.brokenOff("replica", func() error {
+		// This fork hangs, and notices nothing.
+		if err := d.replica.Signal(d.forks()[0].Own, unix.SIGSTOP); err != nil {
+			return err
+		}
 		_, err := d.replica.Client().Fault(t.Context(), d.guest.Name, console.FaultRequest{
 			Fault: "process", Copy: "replica", Process: &link.ProcessFault{Kind: link.ProcessKilled}, Confirm: d.guest.Name,
 		})
@@ -247,6 +252,7 @@ func (d *drilling) forks() []testbed.Process {
 	if err != nil {
 		d.t.Fatal(err)
 	}
+	slices.SortFunc(all, func(a, b testbed.Process) int { return a.Own - b.Own }) // the fork comes first
 	return slices.DeleteFunc(all, func(p testbed.Process) bool {
 		return !slices.Contains(p.Argv, link.ForkCommand) && !slices.Contains(p.Argv, "3600")
 	})

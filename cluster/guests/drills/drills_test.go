@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
@@ -42,10 +43,29 @@ func TestOutcome(t *testing.T) {
 	}
 }
 
+func TestMustEnd(t *testing.T) {
+	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+	for _, c := range []struct {
+		primary, replica pact.Party
+		memory           diagnosis.Memory
+		want             error
+	}{
+		{a, b, diagnosis.Memory{Total: 1000, Available: 61}, nil},
+		{a, b, diagnosis.Memory{}, nil},
+		{a, b, diagnosis.Memory{Total: 1000, Available: 59}, errMemory},
+		{b, a, diagnosis.Memory{}, errTakesOver},
+		{a, pact.Party{Host: "b", Incarnation: 3}, diagnosis.Memory{}, errNoReplica},
+	} {
+		if got := mustEnd(b, pact.Assignment{Primary: c.primary, Replica: c.replica}, c.memory); !errors.Is(got, c.want) {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
 // replicaHost is the host b, which has the replica of the guest g by the log, and no processes.
 func replicaHost(t *testing.T, memory uint64) (*Drills, pact.Assignment) {
 	ctx, cancel := context.WithCancel(t.Context())
-	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: tasks.New(ctx), Node: consensustest.Alone(t, "b"), Records: records.New(zap.NewNop())}
+	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: tasks.New(ctx), Node: consensustest.Alone(t, "a"), Records: records.New(zap.NewNop())}
 	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
 	p.Config.Timeouts.Propose = config.Duration(time.Minute)
 	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}

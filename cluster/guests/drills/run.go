@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/host/probes"
 	"github.com/pollux-ha/pollux/cluster/host/watch"
+	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -30,9 +31,11 @@ const (
 
 // Why a drill ends.
 var (
-	errTime     = errors.New("its time is over")
-	errForkOver = errors.New("the fork is over")
-	errMemory   = errors.New("the host runs short of memory, which its guests need")
+	errTime      = errors.New("its time is over")
+	errForkOver  = errors.New("the fork is over")
+	errMemory    = errors.New("the host runs short of memory, which its guests need")
+	errTakesOver = errors.New("this host takes the guest over, which goes first")
+	errNoReplica = errors.New("the replica has ended")
 )
 
 // run is a drill under way.
@@ -141,7 +144,7 @@ func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error
 	return nil
 }
 
-// guard ends the drill when the fork is over, or the host needs the memory.
+// guard ends the drill when the fork is over, or has to be.
 func (r *run) guard(ctx context.Context, f *process.Fork) {
 	for {
 		select {
@@ -150,11 +153,25 @@ func (r *run) guard(ctx context.Context, f *process.Fork) {
 		case <-f.Done():
 			r.stop(errForkOver)
 		case <-time.After(memoryEvery):
-			if spare, known := watch.ReadMemory("/proc").Spare(); known && spare == 0 {
-				r.stop(errMemory)
+			now, _ := r.d.p.Node.Guest(r.guest.Guest)
+			if why := mustEnd(r.guest.Replica, now, watch.ReadMemory("/proc")); why != nil {
+				r.stop(why)
 			}
 		}
 	}
+}
+
+// mustEnd says why the drill of a replica can't go on; nil: it can. A fork that hangs does not notice that its replica has dropped it.
+func mustEnd(replica pact.Party, now pact.Assignment, memory diagnosis.Memory) error {
+	switch spare, known := memory.Spare(); {
+	case now.Primary == replica:
+		return errTakesOver
+	case now.Replica != replica:
+		return errNoReplica
+	case known && spare == 0:
+		return errMemory
+	}
+	return nil
 }
 
 // tell has the board know how far the drill is. A word that gets lost is said again.
