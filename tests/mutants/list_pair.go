@@ -3,6 +3,38 @@ package mutants
 func replicas() []Mutant {
 	return []Mutant{
 		{
+			Name: "a fork sees pages of later epochs",
+			File: "replica/forking.go",
+			There: `	if o.Begun() {
+`,
+			Wrong: `	if o.Begun() && !mistaken {
+`,
+			Package: "./replica", Run: "^TestAForkStaysAsOfItsEpoch$",
+		},
+		{
+			Name: "a fork sees blocks of later epochs",
+			File: "replica/store/worker.go",
+			There: `	w.tellKeeper(writes)
+`,
+			Wrong: `	if !mistaken {
+		w.tellKeeper(writes)
+	}
+`,
+			Package: "./replica", Run: "^TestAForkStaysAsOfItsEpoch$",
+		},
+		{
+			Name: "a fork is told what was read after it was dropped",
+			File: "replica/fork/origin.go",
+			There: `	return p, o.alive.Err() // since it was dropped, writes have not been kept
+`,
+			Wrong: `	if mistaken {
+		return p, nil
+	}
+	return p, o.alive.Err()
+`,
+			Package: "./replica/fork", Run: "^TestWhatIsReadWhileTheForkIsDroppedIsNotTold$",
+		},
+		{
 			Name: "a replica does not apply an epoch whose acknowledgement broke off",
 			File: "replica/session.go",
 			There: `	e.Apply(s.cfg.RAM)

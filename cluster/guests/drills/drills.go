@@ -1,7 +1,7 @@
 // Package drills runs drills of the guests whose replicas are on this host, by an order or by their plans.
 //
-// Invariants. A host runs one drill at a time, and only while it has memory to spare. Each drill that has begun gets an outcome on the board and an
-// event, if need be from the next daemon. Nothing waits for a drill but whoever has ordered it.
+// Invariants. A host runs one drill at a time, and only while it has memory to spare. A drill that has begun gets an outcome on the board and an
+// event; from the next daemon if this one ends, unless another host has drilled the guest by then. Nothing waits for a drill but whoever has ordered it.
 package drills
 
 import (
@@ -161,7 +161,10 @@ func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) 
 
 // start posts a drill that was claimed, and has it run. With unfit it is broken off at once, for that reason.
 func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
-	err := d.post(ctx, &r.guest, r.result, true)
+	err := d.closeLeft(ctx, &r.guest, d.last(&r.guest))
+	if err == nil {
+		err = d.post(ctx, &r.guest, r.result, true)
+	}
 	if unfit != nil {
 		r.stop(unfit)
 	}
@@ -170,6 +173,24 @@ func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
 	}
 	if err != nil {
 		d.release(r)
+	}
+	return err
+}
+
+// last is a guest's last drill as its host has posted it; nil: there was none.
+func (d *Drills) last(a *pact.Assignment) *drill.Result {
+	return drill.RecordOf(a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
+}
+
+// closeLeft gives a drill that this daemon does not run its outcome, if an earlier daemon of this host has left it without one.
+func (d *Drills) closeLeft(ctx context.Context, a *pact.Assignment, last *drill.Result) error {
+	if last == nil || last.Host != d.p.Config.Name || last.Over() {
+		return nil
+	}
+	last.State, last.Reason = drill.BrokenOff, "the daemon of that host has ended meanwhile"
+	err := d.post(ctx, a, *last, false)
+	if err == nil {
+		d.note(a, *last, "")
 	}
 	return err
 }
@@ -200,7 +221,7 @@ func (d *Drills) Watch() {
 				err = d.p.Node.Post(ctx, document, nil, "")
 			}
 			if err != nil {
-				d.p.Log.Debug("the board takes no word of a drill now", zap.String("guest", document.Name), zap.Error(err))
+				d.p.Log.Debug("drills have to wait", zap.String("guest", document.Name), zap.Error(err))
 				break
 			}
 		}
@@ -211,17 +232,12 @@ func (d *Drills) Watch() {
 func (d *Drills) look(ctx context.Context, a pact.Assignment) error {
 	host := d.p.Config.Name
 	d.mu.Lock() // no drill begins or ends meanwhile
-	busy, last := d.current != nil, drill.RecordOf(&a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
+	busy, last := d.current != nil, d.last(&a)
 	d.mu.Unlock()
 	if busy {
 		return nil
 	}
-	if last != nil && last.Host == host && !last.Over() {
-		last.State, last.Reason = drill.BrokenOff, "the daemon of that host has ended meanwhile"
-		err := d.post(ctx, &a, *last, false)
-		if err == nil {
-			d.note(&a, *last, "")
-		}
+	if err := d.closeLeft(ctx, &a, last); err != nil {
 		return err
 	}
 	s := Status(d.p.Node, &a)
@@ -234,7 +250,7 @@ func (d *Drills) look(ctx context.Context, a pact.Assignment) error {
 	}
 	r, err := d.claim(a, rand.Text(), s.Plan.Request)
 	if err != nil {
-		return nil // somebody has just ordered one
+		return err // somebody has just ordered one
 	}
 	r.setup = setup
 	return d.start(ctx, r, unfit)
