@@ -126,7 +126,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 		return d.p.Drills.Stop(ctx, o.Guest, o.Operator)
 	case Balloon:
 		return k.TellPrimary(ctx, link.Order{Kind: link.OrderBalloon, MemoryBytes: o.MemoryBytes})
-	case link.OrderReset, link.OrderDump, link.OrderRelease:
+	case link.OrderReset, link.OrderDump, link.OrderRelease, link.OrderSuspend:
 		return k.TellPrimary(ctx, link.Order{Kind: o.Kind, Path: o.Path})
 	case link.OrderBackup, BackupSeries:
 		return d.p.Backups.ByHand(ctx, o.Guest, o.Path, o.Kind == BackupSeries)

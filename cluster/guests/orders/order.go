@@ -69,6 +69,7 @@ var rules = map[string]rule{
 	Protect:                {forOperators, false},
 	Switchover:             {forOperators, true},
 	Balloon:                {forOperators, true},
+	link.OrderSuspend:      {forOperators, true},
 	Drill:                  {forOperators, true},
 	StopDrill:              {forOperators, false},
 	link.OrderReset:        {forOperators, true},
