@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -54,6 +55,7 @@ func crowd(guests int) view {
 		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}
 		v.status.Guests[i].Snapshots = []console.Snapshot{{Host: "b", Bytes: 100}, {Host: "b", Bytes: 23}}
 		v.status.Guests[i].DiskJobs = []console.DiskJob{{Kind: "clone", Bytes: 1, OfBytes: 2}}
+		v.status.Guests[i].Drill = &drill.Status{Record: drill.Record{Last: &drill.Result{State: drill.Failed}, Passed: time.Unix(3000, 0), AnswerSeconds: 0.5}}
 		v.Readiness.Guests = append(v.Readiness.Guests, readiness.Guest{Name: name, Ready: true, Percent: &percent})
 	}
 	return v
@@ -88,6 +90,9 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_backup_bytes{guest="guest-1"} 4096`,
 		`pollux_guest_backup_duration_seconds{guest="guest-1"} 2.5`,
 		`pollux_guest_backup_deadline_timestamp_seconds{guest="guest-1"} 2000`,
+		`pollux_guest_drill_state{guest="guest-1",state="failed"} 1`,
+		`pollux_guest_drill_passed_timestamp_seconds{guest="guest-1"} 3000`,
+		`pollux_guest_drill_answer_seconds{guest="guest-1"} 0.5`,
 		`pollux_alarms{code="guest-down",severity="act",guest="db",host=""} 2`,
 		`pollux_cluster_safe 0`,
 		`pollux_member_alive{member="w",role="witness"} 0`,

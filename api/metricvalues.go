@@ -40,6 +40,7 @@ func (e *exposition) cluster(v view) {
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
 		e.diskCopies(&g)
 		e.backups(g.Name, g.Backups)
+		e.drills(g.Name, g.Drill)
 	}
 	for _, g := range v.Readiness.Guests {
 		e.yes("pollux_guest_ready", g.Ready, g.Name)

@@ -54,6 +54,8 @@ const (
 	GuestSuspend Kind = "guest-suspend"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
+	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
+	Drill Kind = "drill"
 )
 
 // Kinds are all of them.
@@ -64,6 +66,7 @@ func Kinds() []Kind {
 		GuestRestore, GuestSnapshot,
 		GuestSuspend,
 		BackupPlan,
+		Drill,
 	}
 }
 

@@ -25,7 +25,7 @@ func TestPageOfAGuestWithSnapshots(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	site.Set("/guests/kept", withSnapshot)
 	_, page := get(t, New(site, nil), "/guests/kept")
-	for _, want := range []string{"The clone for twin on a", `value="25"`, "has failed: no room", "GiB on b", "kept until", "&lt;b&gt;12"} {
+	for _, want := range []string{"The clone for twin on a", `value="25"`, "has failed: no room", "3.0 GiB on b", "kept until", "&lt;b&gt;12"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page has no %q", want)
 		}

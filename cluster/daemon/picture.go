@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -73,6 +74,7 @@ func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
 	for _, a := range guests {
 		g := told.Guest(*a, judge(*a))
 		g.KnowBackups(d.guests.Backups.State(a), time.Now())
+		g.Drill = drills.Status(d.node, a)
 		if o, has := objectives[a.Guest]; has {
 			g.Objective = &o
 		}
@@ -89,6 +91,7 @@ func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]HostInfo) pict
 		return g
 	}
 	g.KnowBackups(d.guests.Backups.State(&a), time.Now())
+	g.Drill = drills.Status(d.node, &a)
 	if o, has := coverage.Objectives([]board.Document{d.node.Document(coverage.ObjectiveKind, a.Guest)})[a.Guest]; has {
 		g.Objective = &o
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -27,6 +28,7 @@ type Guest struct {
 	DiskJobs  []hostinfo.DiskJob
 	Backups   *backupplan.Status  // nil: it has neither a plan nor a backup
 	Objective *coverage.Objective // nil: it has none
+	Drill     *drill.Status       // nil: it has had none, and none is planned
 }
 
 // Process is a process of a guest, on one of its hosts.
