@@ -134,7 +134,7 @@ func (r *forkRig) takesOver() {
 
 // Whatever the primary sends before, while and after the fork reads, and whatever the fork writes.
 func TestAForkStaysAsOfItsEpoch(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := newForkRig(t, seed)
 			for range 20 {

@@ -55,6 +55,9 @@ func TestDrills(t *testing.T) {
 		if devices, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", fork.PID)); err != nil || !strings.Contains(string(devices), "card0:") || strings.Contains(string(devices), "br0") {
 			t.Errorf("the fork's network has\n%s%v", devices, err)
 		}
+		if rank, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", fork.PID)); err != nil || string(rank) != "1000\n" {
+			t.Errorf("the fork is not the first to go when memory runs out: %q, %v", rank, err)
+		}
 		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", fork.PID))
 		for _, fd := range fds {
 			if file, _ := os.Readlink(fd); strings.Contains(file, d.Lab.Dir) {
@@ -93,9 +96,10 @@ func TestDrills(t *testing.T) {
 		})
 		return err
 	})
-	if _, err := d.AwaitGuest(t.Context(), "a new replica", func(g *console.Guest) bool { return g.Term > d.guest.Term && g.Mode == d.guest.Mode }); err != nil {
-		t.Fatal(err)
-	}
+	d.await("a new replica, as the member knows that gets the order", func() bool {
+		g, err := d.Node("w").Client().Guest(t.Context(), d.guest.Name)
+		return err == nil && g.Term > d.guest.Term && g.State == d.guest.State
+	})
 	d.brokenOff("takes the guest over", func() error {
 		d.Ignore(d.guest.Primary, true)
 		return d.Node(d.guest.Primary).PowerOff()

@@ -1,0 +1,33 @@
+package web
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/tests/parts/console/invented"
+)
+
+// A guest's page shows how far a drill is and offers its stop, and afterwards its outcome and the same drill again.
+func TestADrillIsShown(t *testing.T) {
+	failed := invented.M{"host": "b", "state": "failed", "epoch": 7, "reason": "no answer", "said": "<b>denied", "request": invented.M{"address": "10.0.0.5/24", "probes": []string{"tcp:1", "command:sql"}}}
+	site := invented.Night().WithPast(time.Now()).Set("/guests/tried", invented.M{"name": "tried", "state": "protected", "primary": "a", "replica": "b", "drill": invented.M{"last": failed}})
+	for page, c := range map[string]struct {
+		has []string
+		not string
+	}{
+		"/guests/ehr-db":         {[]string{"1 of 2 probes have succeeded", `<progress max="2" value="1"`, `/do/stop-drill"`, "drills daily 03:00 (Europe/Berlin)"}, `/do/drill"`},
+		"/guests/tried":          {[]string{"failed with epoch 7 on b: no answer", "&lt;b&gt;denied", `/do/drill"`}, `/do/stop-drill"`},
+		"/guests/tried/do/drill": {[]string{`value="10.0.0.5/24"`, `value="tcp:1 command:sql"`}, "Schedule"},
+	} {
+		_, text := get(t, New(site, nil), page)
+		for _, want := range c.has {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s lacks %s", page, want)
+			}
+		}
+		if strings.Contains(text, c.not) {
+			t.Errorf("%s has %s", page, c.not)
+		}
+	}
+}
