@@ -141,17 +141,36 @@ func TestBackupPlan(t *testing.T) {
 	p.made("0001", 2)
 	p.run()
 	p.made("0002", 1)
+	// The first series is not needed any more after the next backup, and something keeps it from being deleted.
+	obstacle := filepath.Join(first.Directory, "pollux-damaged.txt")
+	p.ok(nil, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
 	p.run()
-	last := p.made("0002", 2)
-	p.w.eventually("the first series is deleted", func() bool {
-		left, err := os.ReadDir(p.dir)
-		return err == nil && len(left) == 1 && left[0].Name() == filepath.Base(last.Directory)
-	})
-	p.b.eventually("the event log has that, and no other deletion", func() bool {
+	kept := p.made("0002", 2)
+	p.alarms(alarms.BackupUndeleted)
+	p.ok(nil, os.RemoveAll(obstacle))
+	p.run()
+	rots := p.made("0003", 1)
+	p.alarms()
+	folders := func(what string, want ...string) {
+		p.w.eventually(what, func() bool {
+			left, err := filepath.Glob(p.dir + "/*")
+			return err == nil && slices.Equal(left, want)
+		})
+	}
+	folders("the first series is deleted", kept.Directory, rots.Directory)
+
+	// What the next backup builds on is damaged. That series stands for no backup, and the other host begins a new one.
+	image, err := os.OpenFile(rots.Directory+"/g-disk0.1.qcow2", os.O_WRONLY, 0)
+	p.ok(nil, err)
+	p.ok(image.WriteAt([]byte("rot"), backups.ClusterBytes))
+	p.ok(nil, image.Close())
+	p.run()
+	last := p.made("0004", 1)
+	folders("nothing more is deleted", kept.Directory, rots.Directory, last.Directory)
+	p.b.eventually("the event log has it all", func() bool {
 		log, err := os.ReadFile(p.b.cfg.EventLog())
 		text := string(log)
-		return err == nil && strings.Count(text, `"outcome":"deleting"`) == 1 && strings.Count(text, `"outcome":"whole"`) == 4 &&
-			strings.Count(text[:strings.Index(text, `"outcome":"deleting"`)], `"outcome":"begun"`) > 4
+		return err == nil && strings.Count(text, `"outcome":"deleting"`) == 2 && strings.Count(text, `"outcome":"whole"`) == 5 && strings.Contains(text, "g-disk0.1.qcow2: it is damaged")
 	})
 
 	p.ok(p.w.client.RemoveBackupPlan(ctx, "g", console.BackupOrder{}))

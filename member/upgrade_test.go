@@ -171,6 +171,10 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
 		if _, err := m.client.Backup(ctx, "g", console.BackupRequest{Directory: "/var/tmp"}); err == nil || !strings.Contains(err.Error(), "upgrade it first") {
 			t.Errorf("an order that the daemon of %s does not know: %v", g.Replica, err)
 		}
+		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
+		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members know plans") {
+			t.Errorf("a plan that %s would not carry out: %v", g.Replica, err)
+		}
 	}
 	kill := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: "g", Process: &link.ProcessFault{Kind: link.ProcessKilled}}
 	if g.Replica == order[i] {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/trial/history"
 )
 
@@ -69,8 +70,21 @@ func TestUpkeep(t *testing.T) {
 	}
 
 	// A plan that keeps one backup, beside those that were made by hand.
-	run("backup", "plan", "set", g.Name, "--to", dir, "--when", "every 366d", "--zone", "UTC", "--keep", "1", "--full-every", "1", "--check")
+	run("backup", "plan", "set", g.Name, "--to", dir, "--when", "every 366d", "--zone", "UTC", "--keep", "1", "--check")
 	run("backup", "plan", "run", g.Name)
+	// Only reading back finds that the first one has rotted, and the plan begins a new series by itself.
+	first, err := filepath.Glob(filepath.Join(dir, g.Name+".0001.*", g.Name+"-disk0.1.qcow2"))
+	if err != nil || len(first) != 1 {
+		t.Fatal(first, err)
+	}
+	rotten, err := os.ReadFile(first[0])
+	if err == nil {
+		rotten[backups.ClusterBytes]++
+		err = os.WriteFile(first[0], rotten, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	run("backup", "plan", "run", g.Name)
 	if out := run("backup", "list"); !strings.Contains(out, filepath.Join(dir, g.Name+".0002.")) {
 		t.Errorf("the list says\n%s", out)

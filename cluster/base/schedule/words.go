@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // all members have to mean the same hours, whatever is installed there
 
@@ -59,9 +60,16 @@ func ParseMinute(text string) (int, error) {
 
 // Zone finds a time zone like Europe/Berlin; "" is UTC. Go's "Local" is none: it is another one on each machine.
 func Zone(name string) (*time.Location, error) {
+	if zone, known := zones.Load(name); known {
+		return zone.(*time.Location), nil
+	}
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
 		return nil, fmt.Errorf("there is no time zone %q; give one like Europe/Berlin", plain.Short(name, shownMax))
 	}
+	zones.Store(name, zone)
 	return zone, nil
 }
+
+// zones are those that were found, by name. Schedules are read again at each look, and time.LoadLocation reads a file each time.
+var zones sync.Map

@@ -1,6 +1,7 @@
 package backupjobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,14 +123,22 @@ func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 	if err != nil {
 		return b, err
 	}
-	if b, err = t.await(ctx, job); err != nil {
-		return b, errors.Join(err, job.Stop())
-	}
+	b, err = t.await(ctx, job)
 	b.Planned, b.Checked = true, t.plan.Check
-	if !t.plan.Check {
-		return b, nil
+	switch {
+	case errors.Is(err, backups.ErrDamaged): // unless the folder is known for damaged, each further attempt meets the same
+		return b, cmp.Or(t.readBack(ctx, folder), err)
+	case err != nil:
+		return b, errors.Join(err, job.Stop())
+	case t.plan.Check:
+		return b, t.readBack(ctx, folder)
 	}
-	err = t.update(ctx, &t.guest, func(s *backupplan.State) error {
+	return b, nil
+}
+
+// readBack checks a folder, and has people see that.
+func (t *attempt) readBack(ctx context.Context, folder string) error {
+	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
 		if !s.Holds(t.claim) {
 			return errClaimLost
 		}
@@ -140,9 +149,9 @@ func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 		_, err = inFolders(ctx, t, func(f backups.Folders) (any, error) { return nil, f.Verify(ctx, folder) })
 	}
 	if err != nil {
-		return b, fmt.Errorf("read %s back: %w", b.Directory, err)
+		return fmt.Errorf("read %s back: %w", filepath.Join(t.plan.Directory, folder), err)
 	}
-	return b, nil
+	return nil
 }
 
 // prune deletes the series that the plan does not keep. The plan counts as it is now: somebody may want to keep more than hours ago.

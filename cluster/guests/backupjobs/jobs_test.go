@@ -2,6 +2,7 @@ package backupjobs
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,12 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	}
 	if s := j.State(fresh); !s.Round.IsZero() {
 		t.Errorf("before its time: %+v", s.Record)
+	}
+	// An attempt whose claim the record does not have is given up: another host may be making that backup.
+	var why error
+	j.planned["fresh"] = &attempt{claim: backupplan.Claim{Host: "a"}, cancel: func(cause error) { why = cause }}
+	if j.look(ctx); !errors.Is(why, errClaimLost) {
+		t.Errorf("without its claim: %v", why)
 	}
 	if err := j.Forget(ctx, "missed"); err != nil || len(j.guests()) != 1 {
 		t.Errorf("left are %v, %v", j.guests(), err)

@@ -56,6 +56,8 @@ var shown = []struct {
 	{"guests", "/guests", invented.Night},
 	{"guest", "/guests/ehr-web", night},
 	{"guest-orders-open", "/guests/ehr-web", night},
+	{"guest-backup", "/guests/ehr-db", night},
+	{"order-backup-plan", "/guests/ehr-db/do/backup-plan", night},
 	{"guest-syncing", "/guests/pacs", night},
 	{"guest-stopped", "/guests/reports", night},
 	{"order-switchover", "/guests/ehr-web/do/switchover", night},

@@ -14,12 +14,13 @@ import (
 
 // BackupJob is a backup that a process has been ordered to make.
 type BackupJob struct {
-	Dir     string
-	process *Process
-	began   time.Time
-	files   map[string]fs.FileInfo // raw ones, or else:
-	set     *backups.Set
-	written chan struct{} // closed when the daemon has let go of the set
+	Dir       string
+	process   *Process
+	began     time.Time
+	files     map[string]fs.FileInfo // raw ones, or else:
+	set       *backups.Set
+	written   chan struct{} // closed when the daemon has let go of the set
+	unwritten error         // why it could not write it
 
 	done chan struct{} // closed when the following are there
 	end  time.Time
@@ -49,7 +50,8 @@ func (j *BackupJob) finish(why string) {
 	close(j.done)
 }
 
-// Wait returns when the backup is over, and the next one can be made in its directory. It may take as long as that file system hangs.
+// Wait returns when the backup is over, and the next one can be made in its directory. It may take as long as that file system hangs. The error is
+// backups.ErrDamaged if the backup needed something of an earlier one that is.
 func (j *BackupJob) Wait(ctx context.Context) (BackupMade, error) {
 	select {
 	case <-j.done:
@@ -68,6 +70,9 @@ func (j *BackupJob) Wait(ctx context.Context) (BackupMade, error) {
 	case <-j.done:
 	default:
 		return BackupMade{}, errors.New(backupCutOff)
+	}
+	if errors.Is(j.unwritten, backups.ErrDamaged) { // the process passes on the words alone
+		return BackupMade{}, j.unwritten
 	}
 	if j.err != nil {
 		return BackupMade{}, j.err

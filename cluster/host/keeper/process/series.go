@@ -40,8 +40,8 @@ func (p *Process) BackupSeries(dir string, names []string, targets hostfile.Targ
 		job.set, job.written = set, make(chan struct{})
 		go func() {
 			defer close(job.written)
-			if err := backups.Receive(set, mine); err != nil {
-				p.log.Warn("no backup", zap.String("path", dir), zap.Error(err))
+			if job.unwritten = backups.Receive(set, mine); job.unwritten != nil {
+				p.log.Warn("no backup", zap.String("path", dir), zap.Error(job.unwritten))
 			}
 		}()
 		return orders, nil
