@@ -50,6 +50,8 @@ const (
 	GuestSuspend Kind = "guest-suspend"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
+	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
+	Drill Kind = "drill"
 )
 
 // Kinds are all of them.
@@ -59,6 +61,7 @@ func Kinds() []Kind {
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestSuspend,
 		BackupPlan,
+		Drill,
 	}
 }
 

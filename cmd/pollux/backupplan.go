@@ -57,8 +57,9 @@ series has the whole disks, and each further one what has changed. An old series
 			if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
 				return usagef("--keep and --full-every are 1 or more, and --overdue-after is 1s or more")
 			}
-			if r.Zone = cmp.Or(r.Zone, alert.LocalZone()); r.Zone == "" {
-				return usagef("give --zone, like Europe/Berlin: this machine's time zone has no name")
+			var err error
+			if r.Zone, err = zoneOr(r.Zone); err != nil {
+				return err
 			}
 			r.Directory, r.OverdueAfterSeconds, r.Operator = filepath.Clean(r.Directory), int64(overdue/time.Second), operator()
 			if _, err := r.Complete(); err != nil {
@@ -215,4 +216,12 @@ func (b *guestBackups) row() []string {
 		now = "overdue; " + now
 	}
 	return []string{b.Guest, plan, last, where, size, now}
+}
+
+// zoneOr is the time zone of a schedule: the one that --zone has given, or this machine's.
+func zoneOr(given string) (string, error) {
+	if zone := cmp.Or(given, alert.LocalZone()); zone != "" {
+		return zone, nil
+	}
+	return "", usagef("give --zone, like Europe/Berlin: this machine's time zone has no name")
 }
