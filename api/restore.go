@@ -117,6 +117,11 @@ func (s *Server) diskJobs(r *http.Request) (any, error) {
 	for _, h := range slices.Sorted(maps.Keys(hosts)) {
 		all = append(all, hosts[h].DiskJobs...)
 	}
+	for i := range all {
+		if j := &all[i]; j.Done && j.Error == "" && j.Index > s.d.Node().Applied() { // the next order would not find the new guest here
+			j.Done, j.Final, j.Step = false, true, "waits until "+s.d.Name()+" has heard of it"
+		}
+	}
 	return all, nil
 }
 

@@ -138,11 +138,13 @@ func TestBackupOfAPair(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			nears := 0
+			set.Near = func() { nears++ }
 			written := make(chan error, 1)
 			go func() { written <- series.Receive(set, os.NewFile(uintptr(ends[0]), "ours")) }()
 			theirs := os.NewFile(uintptr(ends[1]), "theirs")
 			r.mu.Lock()
-			err = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderBackup, Path: "/series", Files: 1, Stream: true}, File: theirs})
+			err = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderBackup, Path: "/series", Files: 1, Stream: true, Near: n == 1}, File: theirs})
 			r.mu.Unlock()
 			theirs.Close()
 			if err != nil {
@@ -154,8 +156,8 @@ func TestBackupOfAPair(t *testing.T) {
 			if b := m.status.Backup; b.Error != "" || !strings.Contains(b.Note, note) {
 				t.Fatalf("%+v; want %q", b, note)
 			}
-			if err := <-written; err != nil {
-				t.Error(err)
+			if err := <-written; err != nil || nears != n {
+				t.Errorf("%v; the moment was near %d times", err, nears)
 			}
 		}
 		c, err := series.Open(filepath.Join(dir, "disk0.2.qcow2"))

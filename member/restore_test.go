@@ -126,6 +126,22 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	w.finds("two", "it runs", protectedBy("a", "b"))
 	w.does(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "cold"}))
 
+	// The firmware's variables go with the disks, and a disk that came later is emptied. This guest was imported, and has never run.
+	uefi := spec()
+	uefi.Kernel, uefi.Firmware = "", pact.FirmwareUEFI
+	check(second(c.Create(ctx, console.CreateRequest{Name: "uefi", Spec: uefi})))
+	vars, later := filepath.Join(a.cfg.GuestDir("uefi"), "vars.raw"), filepath.Join(a.cfg.GuestDir("uefi"), "disk1.raw")
+	check(errors.Join(os.MkdirAll(filepath.Dir(vars), 0o700), os.WriteFile(vars, []byte("boot entries"), 0o600)))
+	w.does(c.Snapshot(ctx, "uefi", console.SnapshotRequest{Snapshot: "s"}))
+	check(second(c.SetHardware(ctx, "uefi", console.SetHardwareRequest{Hardware: pact.Hardware{AddDisks: uefi.Disks}})))
+	check(errors.Join(os.WriteFile(vars, []byte("others"), 0o600), os.WriteFile(later, []byte("later"), 0o600)))
+	w.does(c.Revert(ctx, "uefi", console.RestoreRequest{Snapshot: "s", Confirm: "uefi"}))
+	for path, want := range map[string]string{vars: "boot entries", later: ""} {
+		if got, err := os.ReadFile(path); err != nil || string(bytes.TrimRight(got, "\x00")) != want {
+			t.Errorf("%s holds %.20q, %v", path, got, err)
+		}
+	}
+
 	// Back, onto a disk that has grown.
 	check(second(c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{DiskBytes: []uint64{2 << 20}}})))
 	says(t, "without a confirmation", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir})), console.CodeNeedsConfirmation, "is lost")

@@ -179,6 +179,9 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
 	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); i+1 < len(order) && (err == nil || !strings.Contains(err.Error(), "can suspend guests yet: upgrade")) {
 		t.Errorf("a guest is suspended while %v are not upgraded: %v", order[i+1:], err)
 	}
+	if i+1 < len(order) {
+		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members understand this yet: upgrade")
+	}
 	kill := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: "g", Process: &link.ProcessFault{Kind: link.ProcessKilled}}
 	if g.Replica == order[i] {
 		// The copy on the upgraded host is still held by the process that the earlier daemon had started. It is replaced as the manual has it.

@@ -58,6 +58,8 @@ func forms() []form {
 		{path: "/receivers/{name}/test", page: "tested", order: testReceiver},
 		{path: "/receivers/{name}/remove", order: removeReceiver},
 		{path: "/join", page: "joining", order: takeJoin},
+		{path: "/restore", page: "sheet", order: takeRestore},
+		{path: "/restore/{name}/cancel", order: cancelRestore},
 		{path: "/create", page: "sheet", order: takeCreate},
 		{path: "/hosts/{name}/do/{order}", page: "order", order: ofMachines.take},
 		{path: "/guests/{name}/do/{order}", page: "order", order: ofGuests.take},

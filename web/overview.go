@@ -336,7 +336,7 @@ func lookGuests(v *visit) (*view, error) {
 		states[r.State] = true
 	}
 	risk, meant := 0, 0 // of those that are meant to run
-	all := len(rows)
+	all, coming := len(rows), v.coming(rows)
 	rows = slices.DeleteFunc(rows, func(r row) bool {
 		risk += b2i(r.Risk())
 		meant += b2i(r.Tone != quiet)
@@ -387,6 +387,7 @@ func lookGuests(v *visit) (*view, error) {
 		Guests                                  []row
 		More, Which, Name, State, Before, After string
 		States                                  []string
-	}{rows[from:to], "", which, name, state, before, after, names}
+		Coming                                  []console.DiskJob
+	}{rows[from:to], "", which, name, state, before, after, names, coming}
 	return o, nil
 }

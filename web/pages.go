@@ -11,6 +11,7 @@ func pages() []page {
 		{path: "/new-receiver/{kind}", name: "receiver", fixed: true, look: lookNewReceiver},
 		{path: "/guests", name: "guests", look: lookGuests},
 		{path: "/create", name: "sheet", fixed: true, look: lookCreate},
+		{path: "/restore", name: "sheet", fixed: true, look: lookRestore},
 		{path: "/import", name: "import", fixed: true, look: lookImport},
 		{path: "/guests/{name}", name: "guest", look: lookGuest},
 		{path: "/guests/{name}/console", name: "console", look: lookConsole},

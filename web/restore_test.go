@@ -35,3 +35,22 @@ func TestPageOfAGuestWithSnapshots(t *testing.T) {
 		t.Errorf("%v, %v", body, err)
 	}
 }
+
+func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
+	site := invented.Night().WithPast(time.Now())
+	site.Set("/disk-jobs", []invented.M{{"kind": "restore", "guest": "lost", "host": "a", "step": "writes the disks"}, {"kind": "restore", "guest": "ehr-web", "host": "a"}})
+	w := New(site, nil)
+	if _, page := get(t, w, "/guests"); !strings.Contains(page, `action="/restore/lost/cancel"`) || strings.Contains(page, "The restore for ehr-web") {
+		t.Errorf("the list of guests:\n%s", page)
+	}
+	if answer := post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"x"}}); answer.Code != 400 || !strings.Contains(answer.Body.String(), "no number") {
+		t.Errorf("%d %s", answer.Code, answer.Body)
+	}
+	post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"3"}, "bridge": {"lan"}, "then": {starts}})
+	post(w, "/restore/lost/cancel", nil)
+	// It confirms nothing: a guest of that name keeps its disks.
+	const want = "[{POST /guests/lost/restore map[as: backup:3 bridge:lan directory:/b isolated:false snapshot: start:true]} {POST /guests/lost/cancel map[]}]"
+	if got := fmt.Sprint(site.Orders()); got != want {
+		t.Errorf("ordered is %s", got)
+	}
+}

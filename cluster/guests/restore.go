@@ -76,6 +76,9 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
 		return p, refuse(errors.New("a guest that exists keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
 	case !isNew && w.Kind != hostinfo.JobSnapshot:
+		if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && a.Desired == pact.DesiredStopped {
+			return p, fmt.Errorf("%w; then delete the guest, and a restore makes it anew", err) // nobody else can stop it
+		}
 		if why := a.MayRestore(cmp.Or(w.Host, a.CurrentDisk.Host)); why != "" {
 			return p, refuse(errors.New(why))
 		}

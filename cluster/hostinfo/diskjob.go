@@ -28,6 +28,8 @@ type DiskJob struct {
 	Final bool   `json:"final,omitempty"`
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitempty"` // with Done: why it has failed
+	// Index, with Done, is that of Raft's log on its host by then.
+	Index uint64 `json:"index,omitempty"`
 }
 
 // Percent is how far its step is.

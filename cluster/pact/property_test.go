@@ -34,7 +34,7 @@ func TestProperties(t *testing.T) {
 			cmd := Command{
 				Kind: rapid.SampledFrom([]Kind{
 					Start, Stop, Protect, Promote, GoSolo, Surrender, Switchover, Cancel, Mark, Disclaim, Confirm, NoOp, SetDesired, SetCPU, SetSlow, SetPanic, SetStop, SetAfter, SetHosts, SetSwitch, SetClock, SetCDROM, SetHardware, Start, Protect, "fly",
-					Suspend, Saved, ImageLost, Resume, Discard,
+					Suspend, Saved, ImageLost, Resume, Discard, RestoreDisks,
 				}).Draw(rt, "kind"),
 				Guest: "g", ID: fmt.Sprint(i),
 				Term:    before.Term,
@@ -72,6 +72,8 @@ func TestProperties(t *testing.T) {
 				if rapid.IntRange(0, 3).Draw(rt, "order") == 0 {
 					cmd.AcceptLoss, cmd.Operator = "whatever it is", "op"
 				}
+			case RestoreDisks:
+				cmd.Restoration = &Restoration{Host: cmd.Other.Host, DiskBytes: before.Spec.DiskBytes(), Created: before.Created}
 			case Mark:
 				if marker[cmd.By.Host] < before.Tenure {
 					continue
@@ -120,6 +122,9 @@ func TestProperties(t *testing.T) {
 			if v.Applied && !dup {
 				judge(rt, cmd, before, after, newest)
 				judgeSuspension(rt, cmd, before, after, images)
+				if cmd.Kind == RestoreDisks {
+					marker[cmd.Restoration.Host], newest = after.Term, cmd.Restoration.Host
+				}
 			}
 			if rapid.IntRange(0, 9).Draw(rt, "snapshot") == 0 {
 				s = reborn(rt, s)
@@ -138,6 +143,10 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 	case GoSolo, Surrender, Switchover, Cancel, Protect, Mark, Confirm:
 		if cmd.By != before.Primary || cmd.Term != before.Term || before.IsGone(cmd.By) || !before.Runs() {
 			t.Fatalf("not the living primary's: %+v at %+v", cmd, before)
+		}
+	case RestoreDisks:
+		if before.Runs() && (!before.IsGone(before.Primary) || before.Mode == Protected && !before.IsGone(before.Replica)) || after.Suspended.Stands() {
+			t.Fatalf("other disks under a memory: %+v, then %+v", before, after)
 		}
 	case Start:
 		if before.Runs() && (!before.IsGone(before.Primary) || before.Mode == Protected && !before.IsGone(before.Replica)) {

@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/trial/history"
 )
 
@@ -30,7 +32,6 @@ func TestGoingBack(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v: %v\n%s", words, err, out)
 		}
-		t.Logf("%v:\n%s", words, out)
 		return out
 	}
 	ask := func(words ...string) string {
@@ -72,9 +73,14 @@ func TestGoingBack(t *testing.T) {
 	if now, err := stage.Fresh(t.Context()); err != nil || now.Term != g.Term {
 		t.Errorf("protection was lost: %+v, %v", now, err)
 	}
-	switchover()
+	if out, err := stage.Node(g.Primary).Command(t.Context(), "", "fault", "inject", "process", g.Name, "--yes"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if _, err := stage.AwaitGuest(t.Context(), "a takeover", func(now *console.Guest) bool { return now.Primary == g.Replica }); err != nil {
+		t.Fatal(err)
+	}
 	if out := run("snapshot", "list", g.Name); !strings.Contains(out, "version 12") {
-		t.Errorf("after a switchover:\n%s", out)
+		t.Errorf("after a takeover:\n%s", out)
 	}
 	stop()
 	if out, err := stage.Node(g.Primary).Command(t.Context(), "", "guest", "snapshot", "revert", g.Name, "before-upgrade"); err == nil || !strings.Contains(out+err.Error(), "is lost") {
@@ -84,11 +90,11 @@ func TestGoingBack(t *testing.T) {
 	bothHold("before")
 
 	stop()
-	run("set", g.Name, "--disk-size", "0=1G")
 	now, err := stage.Fresh(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+	run("set", g.Name, "--disk-size", fmt.Sprintf("0=%d", 2*g.Spec.Disks[0].SizeBytes))
 	other := map[string]string{g.Primary: g.Replica, g.Replica: g.Primary}[now.CurrentDisk]
 	run("restore", g.Name, "--from", dir, "--host", other, "--yes", "--start")
 	bothHold("backed up")

@@ -71,6 +71,8 @@ type Order struct {
 	Keep     time.Duration `json:"keep,omitempty"`
 	NoFreeze bool          `json:"no_freeze,omitempty"`
 
+	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
+	Index    uint64         `json:"index,omitempty"`
 	Operator string         `json:"operator,omitempty"`
 	Signed   *access.Signed `json:"signed,omitempty"`
 }
@@ -132,6 +134,9 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err err
 	if host == d.p.Config.Name {
 		return d.obey(ctx, o)
 	}
+	if o.Kind != Cancel {
+		o.Index = d.p.Node.Applied()
+	}
 	o.Signed = d.p.Signatures.Sign(ctx, host, Call, o)
 	send := d.p.Peers.Tell
 	if o.Kind == Look {
@@ -167,13 +172,8 @@ func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
 	if err := o.Check(); err != nil {
 		return Found{}, err
 	}
-	if o.Created != 0 {
-		if err := d.p.Node.WaitApplied(ctx, o.Created); err != nil {
-			return Found{}, refusal.Behind(err)
-		}
-		if err := d.p.Node.WaitTerm(ctx, o.Guest, o.Term); err != nil {
-			return Found{}, refusal.Behind(err)
-		}
+	if err := d.p.Node.WaitApplied(ctx, o.Index); err != nil {
+		return Found{}, refusal.Behind(err)
 	}
 	switch o.Kind {
 	case Look:

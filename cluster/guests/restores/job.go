@@ -122,8 +122,9 @@ func (d *Desk) end(j *job, err error) {
 		detail["error"] = err.Error()
 	}
 	d.p.Records.Note(kind, j.Guest, 0, detail)
+	index := d.p.Node.Applied()
 	j.set(func(t *hostinfo.DiskJob) {
-		if t.Done, t.Step, j.ended = true, "", time.Now(); err != nil {
+		if t.Done, t.Step, t.Index, j.ended = true, "", index, time.Now(); err != nil {
 			t.Error = err.Error()
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
@@ -17,6 +18,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
+
+// countTime is for how long the data of disks are counted. Of very large ones fewer are found than there are: the job stops when the room runs out.
+const countTime = 10 * time.Second
 
 // opened are the disks of an Origin.
 type opened struct {
@@ -56,9 +60,11 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 		}
 		defer o.close()
 		f = o.Found
+		count, end := context.WithTimeout(ctx, countTime)
+		defer end()
 		for _, disk := range o.disks {
-			n, err := backups.DataBytes(ctx, disk)
-			if err != nil {
+			n, err := backups.DataBytes(count, disk)
+			if err != nil && count.Err() == nil {
 				return f, err
 			}
 			f.DataBytes += uint64(n)

@@ -235,7 +235,7 @@ func (d *Desk) remove(n hostinfo.Snapshot, what string, how func(hostinfo.Snapsh
 
 // tend deletes snapshots whose time is over, and puts those of deleted guests aside.
 func (d *Desk) tend() {
-	for said := ""; throttle.Sleep(d.p.Tasks.Context(), tendEvery); {
+	for said, pause := "", tendEvery; throttle.Sleep(d.p.Tasks.Context(), pause); {
 		var err error
 		for _, n := range d.shelf.All() {
 			switch a, exists := d.p.Node.Guest(n.Guest); {
@@ -246,7 +246,10 @@ func (d *Desk) tend() {
 				err = errors.Join(err, d.remove(n, "expired", d.shelf.Delete))
 			}
 		}
-		if err != nil && err.Error() != said {
+		if pause = tendEvery; err == nil {
+			continue
+		}
+		if pause = time.Minute; err.Error() != said {
 			said = err.Error()
 			d.fault("a snapshot can't be removed", err)
 		}

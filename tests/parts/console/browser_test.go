@@ -70,6 +70,7 @@ var shown = []struct {
 	{"receiver-webhook", "/new-receiver/webhook", night},
 	{"create", "/create", night},
 	{"join", "/join", night},
+	{"restore", "/restore", night},
 	{"import-command", "/import?name=ehr&what=machine&host=b&copy=a&file=/srv/it%27s+ehr.ova&from=VM+Network&to=lan&start=yes", night},
 	{"import-wrong", "/import?name=Ehr&what=machine&host=b&copy=b&file=ehr.ova", night},
 	{"order-revoke", "/hosts/a/do/revoke", night},
