@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -16,16 +15,7 @@ func TestGoingBack(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	stage := newStage(t)
-	g, err := stage.AwaitProtected(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := os.MkdirTemp("/var/tmp", "pollux-backup") // where hosts let people write
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	stage, g, dir := stageForBackups(t)
 	run := func(words ...string) string {
 		t.Helper()
 		out, err := stage.Node(g.Primary).Command(t.Context(), "", append([]string{"guest"}, words...)...)

@@ -8,15 +8,14 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/trial/demo"
 	"github.com/pollux-ha/pollux/trial/history"
 )
 
-// What operators do with a guest over the years: its disk grows while it runs and stays protected, it is backed up, it gets other hardware, and it goes
-// back to what a backup has.
-func TestUpkeep(t *testing.T) {
-	if !session(t) {
-		return
-	}
+// stageForBackups is a cluster with its protected guest, and a directory for backups.
+func stageForBackups(t *testing.T) (*demo.Stage, *console.Guest, string) {
+	t.Helper()
 	stage := newStage(t)
 	g, err := stage.AwaitProtected(t.Context())
 	if err != nil {
@@ -27,6 +26,16 @@ func TestUpkeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+	return stage, g, dir
+}
+
+// What operators do with a guest over the years: its disk grows while it runs and stays protected, it is backed up, it gets other hardware, and it goes
+// back to what a backup has.
+func TestUpkeep(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	stage, g, dir := stageForBackups(t)
 	run := func(words ...string) string {
 		t.Helper()
 		out, err := stage.Node(g.Primary).Command(t.Context(), "", words...)
