@@ -247,6 +247,7 @@ func (s *Server) create(r *http.Request) (any, error) {
 			return nil, console.Errorf(console.CodeInvalid, "%v", err)
 		}
 	}
+	q.Spec.UserFiles = false // who asks is who names them
 	a, warnings, err := s.checkNew(r, q.Name, &q.Spec, q.Start)
 	if err != nil {
 		return nil, err
@@ -266,7 +267,8 @@ func (s *Server) create(r *http.Request) (any, error) {
 	return s.warned(r.Context(), q.Name, warnings)
 }
 
-// checkNew says why a guest can't be made, and completes its spec. a is the guest as it would be.
+// checkNew says why a guest can't be made, and completes its spec. a is the guest as it would be. Boot files that a user has named for an
+// original stay a user's in its copy.
 func (s *Server) checkNew(r *http.Request, name string, spec *pact.Spec, start bool) (a pact.Assignment, warnings []string, err error) {
 	if err := s.d.Guests().Register.CheckCreate(name, *spec); err != nil {
 		if errors.Is(err, refusal.ErrRefused) {
@@ -275,7 +277,7 @@ func (s *Server) checkNew(r *http.Request, name string, spec *pact.Spec, start b
 		return a, nil, err
 	}
 	byUser := asksAsUser(r)
-	spec.UserFiles = byUser && hosting.HasBootFiles(*spec)
+	spec.UserFiles = (byUser || spec.UserFiles) && hosting.HasBootFiles(*spec)
 	spec.CDROM.UserFile = byUser && spec.CDROM.Medium != ""
 	if err := s.d.Guests().Hosts.CheckBootFiles(r.Context(), name, *spec); err != nil {
 		return a, nil, err

@@ -72,6 +72,11 @@ func TestBootFiles(t *testing.T) {
 	if g, err := a.client.Guest(ctx, "his"); err != nil || !g.Spec.UserFiles {
 		t.Errorf("a user's guest: %+v, %v", g, err)
 	}
+	// He may be able to replace the file that he has named, so root's copy of his guest must not read more than his own.
+	a.does(a.client.Clone(ctx, "his", console.RestoreRequest{As: "copy"}))
+	if g := a.finds("copy", "there", func(*console.Guest) bool { return true }); !g.Spec.UserFiles {
+		t.Errorf("root's clone of a user's guest: %+v", g.Spec)
+	}
 	if _, err := a.client.Start(ctx, "g", console.StartRequest{}); err != nil {
 		t.Fatal(err)
 	}
