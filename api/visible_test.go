@@ -60,10 +60,12 @@ var seen = map[string]string{
 		link.Status: Confinement Detail Filled Guest Kept LogTrouble Mode NoRoom Off Role
 		link.SwitchFrames: Protocol
 		pact.Assignment: Desired Guest Mode
+		pact.CardChange: Bridge Cable
 		pact.CDROM: Medium
 		pact.CPUSpec: Model Policy
 		pact.DiskCopy: Host
 		pact.DiskSpec: Serial
+		pact.Hardware: Clock
 		pact.Identity: BIOSDate BIOSVendor BIOSVersion BoardAsset BoardManufacturer BoardProduct BoardSerial BoardVersion ChassisAsset ChassisManufacturer ChassisSKU ChassisSerial ChassisVersion Family Manufacturer Product SKU Serial UUID Version
 		pact.LostImage: Host Reason
 		pact.NetSpec: Bridge MAC

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"errors"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -13,7 +14,7 @@ import (
 
 // growDisks makes this copy's disks as large as the guest's newest assignment says. A guest that runs here is told.
 func (p *process) growDisks(a pact.Assignment) {
-	if a.Guest != p.cfg.Guest {
+	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.cfg.Spec) {
 		return
 	}
 	var sizes []uint64
@@ -29,6 +30,12 @@ func (p *process) growDisks(a pact.Assignment) {
 		p.log.Info("the guest's disks are larger now", zap.Uint64s("bytes", sizes))
 		p.machine.GrowDisks()
 	}
+}
+
+// sameDisks says that two specs have the same disks, of whatever sizes. With its stop a guest gets the disks that have waited, and their sizes are not
+// meant for the files that had their numbers until then.
+func sameDisks(a, b pact.Spec) bool {
+	return slices.EqualFunc(a.Disks, b.Disks, func(x, y pact.DiskSpec) bool { return x.Since == y.Since })
 }
 
 // diskError takes an access to a disk that failed under the guest. While a replica is entitled the guest

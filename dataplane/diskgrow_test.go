@@ -58,3 +58,19 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	r.launch(pact.Party{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
 	r.until("protected again", protectedBy(partyB))
 }
+
+func TestOnlyTheSameDisksGrow(t *testing.T) {
+	had := pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+	for name, c := range map[string]struct {
+		disks []pact.DiskSpec
+		same  bool
+	}{
+		"larger":                   {[]pact.DiskSpec{{SizeBytes: 2 << 20}}, true},
+		"another one in its place": {[]pact.DiskSpec{{SizeBytes: 2 << 20, Since: 4}}, false},
+		"one more, with the number that the firmware's has": {[]pact.DiskSpec{{SizeBytes: 1 << 20}, {SizeBytes: 1 << 30, Since: 4}}, false},
+	} {
+		if sameDisks(pact.Spec{Disks: c.disks}, had) != c.same {
+			t.Errorf("%s: the same is %t", name, !c.same)
+		}
+	}
+}

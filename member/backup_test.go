@@ -101,13 +101,14 @@ func TestBackupAndHardware(t *testing.T) {
 	}
 
 	more := console.SetHardwareRequest{Hardware: pact.Hardware{MemoryBytes: 2 * s.MemoryBytes, CPUs: 2, DiskBytes: []uint64{0, 4 * s.Disks[1].SizeBytes}}, Operator: "ada"}
-	if _, err := a.client.SetHardware(ctx, "g", more); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "stop it first") {
-		t.Errorf("while it runs: %v", err)
+	waits := console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 3}}
+	if g, err := a.client.SetHardware(ctx, "g", waits); err != nil || g.Spec.CPUs != s.CPUs || !strings.Contains(strings.Join(g.Warnings, "\n"), "this waits: processors 3") {
+		t.Errorf("while it runs: %+v, %v", g, err)
 	}
 	if _, err := a.client.Stop(ctx, "g", console.StopRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	a.sees("stopped", func(g *console.Guest) bool { return g.State == "stopped" })
+	a.sees("stopped with what has waited", func(g *console.Guest) bool { return g.State == "stopped" && g.Spec.CPUs == 3 })
 	if _, _, err := backup(dirs, ""); err == nil || !strings.Contains(err.Error(), "disk export") {
 		t.Errorf("a backup of a guest that is stopped: %v", err)
 	}

@@ -167,13 +167,20 @@ var orders = []order[*console.Guest]{
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
 			return map[string]any{"switch_control": q.Get("frames") == "leave the guest"}, nil
 		}},
-	{ID: "hardware", Title: "Memory, processors and disks", Admin: true, Setting: true, Notice: "Also while %[1]s runs disks grow at once, and network cards move to other bridges. Everything else needs it stopped. Disks can't shrink.",
+	{ID: "hardware", Title: "Memory, processors and disks", Admin: true, Setting: true, Notice: "Also while %[1]s runs disks grow at once, and network cards move to other bridges. Everything else waits until it is stopped. Disks can't shrink.",
 		Fields: []guestField{
-			{Name: "memory", Label: "Memory, in MiB", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(g.Spec.MemoryBytes >> 20) }},
-			{Name: "cpus", Label: "Processors", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(g.Spec.CPUs) }},
+			{Name: "memory", Label: "Memory, in MiB", Must: true, Now: func(g *console.Guest) string {
+				return fmt.Sprint(cmp.Or(g.Assignment.Waiting.MemoryBytes, g.Spec.MemoryBytes) >> 20)
+			}},
+			{Name: "cpus", Label: "Processors", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
 			{Name: "disks", Label: "Sizes of its disks, in MiB", Help: "With commas between them. One more is for a new disk", Now: diskSizes},
 			{Name: "bridges", Label: "Bridges of its network cards", Help: "With commas between them", Now: bridges},
 		}, body: hardware},
+	{ID: "take-back", path: "hardware", Title: "Take back what waits", Admin: true, Setting: true, Notice: "%[1]s keeps the machine that it has, also after its next stop.",
+		fits: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
+		body: func(*console.Guest, url.Values) (map[string]any, error) {
+			return map[string]any{"take_back": true}, nil
+		}},
 	{ID: "cpu", Title: "Processor", Admin: true, Setting: true, Notice: "%[1]s sees another processor from its next start on.", fits: stopped,
 		Fields: []guestField{{Name: "policy", Label: "Processor", Help: "pair: what all of its hosts have; host; or a level like x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }}}, body: text("policy")},
 	{ID: "delete", gone: true, method: http.MethodDelete, Title: "Delete", Admin: true, Typed: true, Setting: true, Notice: "%[1]s is forgotten. Its disks are moved aside on each host, not erased. Saved memory is.",

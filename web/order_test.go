@@ -112,8 +112,19 @@ func TestRefusedOrder(t *testing.T) {
 	}
 }
 
-// asleep is a guest that is suspended.
-var asleep = invented.M{"name": "asleep", "state": "suspended", "assignment": invented.M{"suspended": invented.M{"term": 3, "hosts": []string{"a", "b"}}}}
+// asleep is a guest that is suspended, and for which other hardware waits.
+var asleep = invented.M{"name": "asleep", "state": "suspended", "spec": invented.M{"memory_bytes": 1 << 30, "cpus": 1}, "assignment": invented.M{
+	"suspended": invented.M{"term": 3, "hosts": []string{"a", "b"}}, "spec": invented.M{"cpus": 1}, "waiting": invented.M{"cpus": 4},
+}}
+
+func TestWhatWaitsIsShownAndStays(t *testing.T) {
+	pages := New(invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep), nil)
+	for path, want := range map[string]string{"/guests/asleep": "processors 4 instead of 1", "/guests/asleep/do/hardware": `value="4"`} {
+		if _, page := get(t, pages, path); !strings.Contains(page, want) {
+			t.Errorf("%s lacks %q", path, want)
+		}
+	}
+}
 
 // crashed is a guest that stands still, so that its memory can be looked at.
 var crashed = invented.M{"name": "crashed", "state": "solo", "primary": "a", "processes": []invented.M{{"host": "a", "status": invented.M{"role": "primary", "kept": "panic"}}}}
@@ -127,7 +138,7 @@ func TestOrdersFitTheGuest(t *testing.T) {
 	w := New(site, nil)
 	for guest, c := range map[string]struct{ offered, not string }{
 		"ris":     {"stop reset backup", "dump cdrom call-off start-from"},
-		"asleep":  {"resume discard-memory delete", "start start-from suspend stop cpu"},
+		"asleep":  {"resume discard-memory delete take-back", "start start-from suspend stop cpu"},
 		"crashed": {"dump stop reset", "call-off"},
 		"lost":    {"call-off start-from", "stop reset kill agent balloon backup fault switchover"},
 		"waits":   {"call-off start-from", "stop reset start"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/coverage/report"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -180,6 +181,7 @@ func person(by string) string { return strings.TrimPrefix(by, "user:") }
 var words = template.FuncMap{
 	"person":  person,
 	"capital": capital,
+	"waits":   func(a pact.Assignment) []string { return a.Waits(func(bytes uint64) string { return size(bytes) }) },
 	"state":   state,
 	"toneOf":  toneOf, "toneOfAlarm": toneOfAlarm, "span": func(seconds any) string { return span(number(seconds)) }, "who": report.Who, "size": size, "when": when, "count": count, "and": and, "commanded": commanded,
 	"shape": tone.shape, "plain": plain.Text, "lines": lines, "path": url.PathEscape,

@@ -2,6 +2,7 @@ package guests
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
@@ -16,7 +17,7 @@ func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment) 
 			continue
 		}
 		for i, n := range nets {
-			for _, o := range a.Spec.Nets {
+			for _, o := range slices.Concat(a.Spec.Nets, a.Waiting.AddCards) {
 				if strings.EqualFold(n.MAC, o.MAC) && n.Bridge == o.Bridge {
 					return fmt.Errorf("%w: network card %d: the guest %s has the MAC address %s on %q already: give this one another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge)
 				}

@@ -6,33 +6,42 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
-// CheckHardware says why a guest can't have other hardware. The answer has what it would have, and warnings are those of hosting.CheckFit.
-func (r *Register) CheckHardware(ctx context.Context, guest string, h pact.Hardware) (s pact.Spec, warnings []string, err error) {
+// CheckHardware says why a guest can't have other hardware. The answer is the guest as it would be. Warnings are those of hosting.CheckFit, and what
+// would wait.
+func (r *Register) CheckHardware(ctx context.Context, guest string, h pact.Hardware) (with pact.Assignment, warnings []string, err error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
-		return s, nil, err
+		return with, nil, err
 	}
-	s, refused := a.With(h)
+	with, refused := a.With(h)
 	if refused != "" {
-		return s, nil, fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
+		return with, nil, fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
 	}
-	if err := errors.Join(s.Validate(), r.checkBridges(s)); err != nil {
-		return s, nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	next := with.Next()
+	if err = errors.Join(with.Spec.Validate(), r.checkBridges(with.Spec)); err == nil {
+		err = errors.Join(next.Validate(), r.checkBridges(next))
 	}
-	a.Spec = more(a.Spec, s)
-	if err := checkAddresses(guest, a.Spec.Nets, r.p.Node.Guests()); err != nil {
-		return s, nil, err
+	if err != nil {
+		return with, nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
-	if a.Runs() && len(a.Spec.Disks)+len(a.Spec.Nets) > 0 {
-		if err := r.p.Hosts.CheckWarm(ctx, a); err != nil {
-			return s, nil, err
+	atOnce, later := a, a
+	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Next(), next)
+	for _, nets := range [][]pact.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
+		if err := checkAddresses(guest, nets, r.p.Node.Guests()); err != nil {
+			return with, nil, err
 		}
 	}
-	warnings, err = r.p.Hosts.CheckFit(ctx, a, false)
-	return s, warnings, err
+	if a.Runs() && len(atOnce.Spec.Disks)+len(atOnce.Spec.Nets) > 0 {
+		if err := r.p.Hosts.CheckWarm(ctx, atOnce); err != nil {
+			return with, nil, err
+		}
+	}
+	warnings, err = r.p.Hosts.CheckFit(ctx, later, false)
+	return with, append(warnings, hosting.Waits(with)...), err
 }
 
 // more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that
@@ -58,9 +67,9 @@ func more(before, s pact.Spec) pact.Spec {
 	return m
 }
 
-// SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts.
+// SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts. The rest waits until it has stopped.
 func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, operator string) (warnings []string, err error) {
-	s, warnings, err := r.CheckHardware(ctx, guest, h)
+	with, warnings, err := r.CheckHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +77,11 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err != nil {
 		return nil, err
 	}
-	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", map[string]any{"hardware": hardware(s, h), "before": hardware(was.Spec, h)}); err != nil {
+	detail := map[string]any{"hardware": hardware(with.Spec, h), "before": hardware(was.Spec, h)}
+	if !with.Waiting.IsZero() || !was.Waiting.IsZero() {
+		detail["waiting"] = with.Waiting
+	}
+	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", detail); err != nil {
 		return nil, err
 	}
 	_, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator})

@@ -43,6 +43,7 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		if a.Suspended.Term != a.Term { // whatever has raised the term, the saved memory is of the time before
 			a.Suspended = Suspension{}
 		}
+		a.endWaiting()
 		g.Assignment = a
 	}
 	if remembered(cmd.Kind) {
@@ -80,7 +81,7 @@ func again(m memory, cmd Command, a *Assignment) string {
 		cmd.Kind == SetHosts && !slices.Equal(cmd.Hosts, a.Spec.Hosts),
 		cmd.Kind == SetSwitch && slices.ContainsFunc(a.Spec.Nets, func(n NetSpec) bool { return n.SwitchControl != cmd.SwitchControl }),
 		cmd.Kind == SetCDROM && cmd.CDROM != a.Spec.CDROM,
-		cmd.Kind == SetHardware && !a.Spec.has(cmd.Hardware):
+		cmd.Kind == SetHardware && !a.Next().has(cmd.Hardware):
 		return fmt.Sprintf("it was applied at index %d and has been superseded since (term %d)", m.Index, a.Term)
 	}
 	return ""

@@ -3,11 +3,10 @@ package pact
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Hardware is what a guest's machine is to have from now on. What is zero stays as it is. Larger disks and changes of network cards hold at once, also
-// for a guest that runs. For everything else it has to be stopped.
+// for a guest that runs. Everything else waits until it has stopped.
 type Hardware struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	CPUs        int    `json:"cpus,omitempty"`
@@ -26,6 +25,8 @@ type Hardware struct {
 	// Clock and Identity are the Spec's.
 	Clock    string    `json:"clock,omitempty"`
 	Identity *Identity `json:"identity,omitempty"`
+	// TakeBack first forgets all that waits.
+	TakeBack bool `json:"take_back,omitempty"`
 }
 
 // CardChange is what becomes of a network card.
@@ -46,23 +47,16 @@ const (
 // IsZero says that nothing is to change.
 func (h Hardware) IsZero() bool {
 	return h.MemoryBytes == 0 && h.CPUs == 0 && len(h.DiskBytes) == 0 && len(h.Cards) == 0 && len(h.RemoveDisks) == 0 && len(h.RemoveCards) == 0 &&
-		len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil
+		len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && !h.TakeBack
 }
 
 // maxGrowths is how often a disk can be made larger.
 const maxGrowths = 64
 
-// With returns the guest's spec with other hardware, or says why it can't have that.
-func (a Assignment) With(h Hardware) (s Spec, refused string) {
-	s = a.Spec.Clone() // copies that were handed out must not change
-	if why := a.KeepsMachine(); why != "" && (h.cold(s) != "" || !s.has(Hardware{DiskBytes: h.DiskBytes})) {
-		return a.Spec, why
-	}
-	if cold := h.cold(s); cold != "" && a.Mode != Stopped {
-		return a.Spec, fmt.Sprintf("%s can't change while the guest is %s; stop it first", cold, a.Mode)
-	} else if cold != "" && a.Desired != DesiredStopped {
-		return a.Spec, "the guest is about to start; stop it first"
-	}
+// with returns the spec of a guest that gets other hardware in a term, or says why it can't have that.
+func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
+	was := s
+	s = s.Clone() // copies that were handed out must not change
 	if h.MemoryBytes != 0 {
 		s.MemoryBytes = h.MemoryBytes
 	}
@@ -82,39 +76,24 @@ func (a Assignment) With(h Hardware) (s Spec, refused string) {
 		func() (why string) { s.Nets, why = withoutLast(s.Nets, h.RemoveCards, "network card"); return why },
 	} {
 		if refused = change(); refused != "" {
-			return a.Spec, refused
+			return was, refused
 		}
 	}
 	for _, d := range h.AddDisks {
-		d.Since, d.Grown = a.Term, nil
+		d.Since, d.Grown = t, nil
 		s.Disks = append(s.Disks, d)
 	}
 	s.Nets = append(s.Nets, h.AddCards...)
 	if err := s.check(); err != nil {
-		return a.Spec, err.Error()
+		return was, err.Error()
 	}
 	return s, ""
 }
 
-// cold names what of it a running guest can't get.
-func (h Hardware) cold(s Spec) string {
-	var all []string
-	for _, c := range []struct {
-		name    string
-		changes bool
-	}{
-		{"memory", h.MemoryBytes != 0 && h.MemoryBytes != s.MemoryBytes},
-		{"processors", h.CPUs != 0 && h.CPUs != s.CPUs},
-		{"the number of disks", len(h.AddDisks)+len(h.RemoveDisks) > 0},
-		{"the number of network cards", len(h.AddCards)+len(h.RemoveCards) > 0},
-		{"the clock", h.Clock != "" && h.Clock != s.Clock},
-		{"the identity", h.Identity != nil && *h.Identity != s.Identity},
-	} {
-		if c.changes {
-			all = append(all, c.name)
-		}
-	}
-	return strings.Join(all, " and ")
+// cold says that it has something that a running guest can't get.
+func (h Hardware) cold(s Spec) bool {
+	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.AddCards)+len(h.RemoveCards) > 0 ||
+		!s.has(Hardware{MemoryBytes: h.MemoryBytes, CPUs: h.CPUs, Clock: h.Clock, Identity: h.Identity})
 }
 
 func (s *Spec) growDisks(sizes []uint64) (refused string) {
@@ -173,15 +152,11 @@ func withoutLast[T any](all []T, numbers []int, what string) (left []T, refused 
 
 // setHardware gives a guest other hardware.
 func setHardware(a *Assignment, cmd Command) string {
-	s, refused := a.With(cmd.Hardware)
-	if refused != "" {
-		return refused
+	with, refused := a.With(cmd.Hardware)
+	if refused == "" {
+		*a = with
 	}
-	if !a.Spec.KeepsState() && s.KeepsState() { // nobody has a copy of its first disk yet, whatever the markers of the time before say
-		a.CurrentDisk.Term, a.Unproven = 0, nil
-	}
-	a.Spec = s
-	return ""
+	return refused
 }
 
 // has says whether the spec is what a change of hardware has made of it.

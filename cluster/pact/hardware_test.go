@@ -40,8 +40,8 @@ func TestSetHardware(t *testing.T) {
 		t.Error(why)
 	}
 	w.must(Command{Kind: Start, By: a1})
-	if why := w.refused(more(Hardware{CPUs: 1, DiskBytes: []uint64{6 << 20}})); !strings.Contains(why, "stop it first") {
-		t.Error(why)
+	if a := w.must(more(Hardware{CPUs: 1, DiskBytes: []uint64{6 << 20}})); a.Spec.CPUs != 3 || a.Waiting.CPUs != 1 || a.Spec.Disks[0].SizeBytes != 6<<20 {
+		t.Errorf("the disk of a guest that runs grows at once, and its processors wait: %+v", a)
 	}
 	a = w.must(more(Hardware{MemoryBytes: 128 << 20, CPUs: 3, DiskBytes: []uint64{7 << 20}}))
 	if a.Spec.Disks[0].SizeBytes != 7<<20 || a.Mode != Solo {
@@ -58,11 +58,10 @@ func TestDevicesComeAndGo(t *testing.T) {
 	disks, nets, term := len(a.Spec.Disks), len(a.Spec.Nets), a.Term
 	card := NetSpec{MAC: "02:00:00:00:00:09", Bridge: "lan"}
 	more := Hardware{AddDisks: []DiskSpec{{SizeBytes: 1 << 20, Since: 99, Grown: []uint64{1}}}, AddCards: []NetSpec{card}}
-	if why := w.refused(change(more)); !strings.Contains(why, "the number of disks and the number of network cards can't change while the guest is solo") {
-		t.Error(why)
+	if a = w.must(change(more)); len(a.Spec.Disks) != disks || len(a.Spec.Nets) != nets {
+		t.Errorf("a guest that runs has got devices: %+v", a.Spec)
 	}
-	w.must(Command{Kind: SetDesired, Desired: DesiredStopped}, Command{Kind: Stop, By: a1})
-	a = w.must(change(more))
+	a = w.must(Command{Kind: SetDesired, Desired: DesiredStopped}, Command{Kind: Stop, By: a1})
 	if len(a.Spec.Disks) != disks+1 || len(a.Spec.Nets) != nets+1 || a.Spec.Disks[disks].Since <= term || a.Spec.Disks[disks].Grown != nil {
 		t.Errorf("%+v", a.Spec)
 	}
@@ -76,8 +75,7 @@ func TestDevicesComeAndGo(t *testing.T) {
 		t.Errorf("the card of a guest that runs: %+v", n)
 	}
 	for want, h := range map[string]Hardware{
-		"no card 7": {Cards: []CardChange{{Card: 7}}}, `not "cut"`: {Cards: []CardChange{{Cable: "cut"}}}, "the clock": {Clock: ClockLocal},
-		"the identity": {Identity: &Identity{Serial: "new"}},
+		"no card 7": {Cards: []CardChange{{Card: 7}}}, `not "cut"`: {Cards: []CardChange{{Cable: "cut"}}},
 	} {
 		if why := w.refused(change(h)); !strings.Contains(why, want) {
 			t.Errorf("%+v: %s", h, why)

@@ -79,6 +79,8 @@ type Assignment struct {
 	Suspended Suspension `json:"suspended,omitzero"`
 	// Spec is what the operator asked for.
 	Spec Spec `json:"spec"`
+	// Waiting is what the Spec gets when the guest has stopped.
+	Waiting Hardware `json:"waiting,omitzero"`
 	// Desired says whether the guest is meant to run.
 	Desired Desired `json:"desired"`
 }

@@ -152,6 +152,9 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 			t.Fatalf("started from an old disk without an order: %+v at %+v", cmd, before)
 		}
 	}
+	if before.Runs() && after.Runs() && before.Spec.MemoryBytes != after.Spec.MemoryBytes {
+		t.Fatalf("%+v has changed the memory of a guest that runs", cmd)
+	}
 	if cmd.Kind == SetHosts && newest != "" && !slices.Contains(after.Spec.Hosts, newest) {
 		t.Fatalf("the newest disk is on %s, which is none of the guest's hosts any more: %+v", newest, after)
 	}
@@ -180,7 +183,7 @@ func judgeSuspension(t *rapid.T, cmd Command, before, after Assignment, images m
 			t.Fatalf("%+v at %+v, with the images %v", cmd, before, images)
 		}
 	}
-	if before.Suspended.Stands() && fmt.Sprint(before.Spec.MemoryBytes, before.Spec.Disks, before.Spec.CPU) != fmt.Sprint(after.Spec.MemoryBytes, after.Spec.Disks, after.Spec.CPU) {
+	if before.Suspended.Stands() && (after.Suspended.Stands() || cmd.Resume) && fmt.Sprint(before.Spec.MemoryBytes, before.Spec.Disks, before.Spec.CPU) != fmt.Sprint(after.Spec.MemoryBytes, after.Spec.Disks, after.Spec.CPU) {
 		t.Fatalf("%+v has changed the machine of a suspended guest", cmd)
 	}
 }

@@ -71,7 +71,7 @@ func (s *State) Guests() []Assignment {
 func (a Assignment) Clone() Assignment {
 	a.Unproven = slices.Clone(a.Unproven)
 	a.Gone = slices.Clone(a.Gone)
-	a.Suspended = a.Suspended.clone()
+	a.Suspended, a.Waiting = a.Suspended.clone(), a.Waiting.clone()
 	a.Spec = a.Spec.Clone()
 	return a
 }

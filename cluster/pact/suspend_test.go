@@ -19,15 +19,15 @@ func TestEveryCommandWhileSuspended(t *testing.T) {
 		"cpu":       {Kind: SetCPU, CPU: &CPUSpec{Policy: "host"}}, "drive": {Kind: SetCDROM, CDROM: CDROM{Drive: true}},
 		"without b": {Kind: SetHosts, Hosts: []string{"a"}},
 	}
-	stands := []string{"resume", "discard", "delete", "same size"}
+	stands := []string{"resume", "discard", "delete", "same size", "memory"}
 	stopped := []string{"delete", "boot", "boot with a loss", "memory", "grow", "same size", "cpu", "drive", "without b"}
 	running := Command{Kind: SetDesired, Desired: DesiredRunning}
 	for name, c := range map[string]struct {
 		from, way []Command
 		want      []string
 	}{
-		"running":                {toProtected, []Command{running}, []string{"suspend", "grow", "same size"}},
-		"being stopped":          {toProtected, nil, []string{"grow", "same size"}},
+		"running":                {toProtected, []Command{running}, []string{"suspend", "grow", "same size", "memory"}},
+		"being stopped":          {toProtected, nil, []string{"grow", "same size", "memory"}},
 		"both write":             {toProtected, []Command{suspend, wanted}, append([]string{"saved a", "saved b", "lost a", "lost b", "resume on b"}, stands...)},
 		"alone":                  {toSolo, []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},
 		"the replica had ended":  {states["replica-gone"], []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},

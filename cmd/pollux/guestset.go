@@ -22,6 +22,7 @@ type hardwareFlags struct {
 	clock                clockOption
 	uuid                 uuidOption
 	identity             []string
+	takeBack             bool
 }
 
 func (p *program) guestSetCommand() *cobra.Command {
@@ -34,7 +35,8 @@ While the guest runs and stays protected a disk can grow, and a network card can
   pollux guest set ehr --disk-size 0=200G
   pollux guest set ehr --bridge 0=dmz
 
-For everything else the guest has to be stopped:
+Everything else waits until the guest is stopped; a reboot from within is not enough. "pollux guest show" says what waits,
+and --take-back forgets it:
 
   pollux guest set ehr --memory 32G --cpus 8 --add-disk size=1T --add-net bridge=backup
 
@@ -52,7 +54,11 @@ A disk can't shrink. Only the last disk and the last network card can be removed
 				if err != nil {
 					return nil, err
 				}
-				if r.Identity, err = h.identityOf(g.Spec.Identity); err != nil {
+				is := g.Spec.Identity
+				if waits := g.Assignment.Waiting.Identity; waits != nil && !h.takeBack {
+					is = *waits
+				}
+				if r.Identity, err = h.identityOf(is); err != nil {
 					return nil, err
 				}
 			}
@@ -72,6 +78,7 @@ A disk can't shrink. Only the last disk and the last network card can be removed
 	f.StringArrayVar(&h.addNets, "add-net", nil, "one more network card, as --net of \"pollux guest create\"; may be repeated")
 	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "the number of the last disk")
 	f.IntSliceVar(&h.dropCards, "remove-net", nil, "the number of the last network card")
+	f.BoolVar(&h.takeBack, "take-back", false, "forget the changes that wait for the guest's stop")
 	f.Var(&h.clock, "clock", "what the hardware clock shows: utc or localtime")
 	f.Var(&h.uuid, "uuid", "the machine's UUID")
 	f.StringArrayVar(&h.identity, "smbios", nil, "NAME=TEXT: what the machine says of itself, as with \"pollux guest create\"; may be repeated")
@@ -80,7 +87,7 @@ A disk can't shrink. Only the last disk and the last network card can be removed
 
 // request is what was said, but for the clock and the identity.
 func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
-	r.CPUs, r.RemoveDisks, r.RemoveCards = h.cpus, h.dropDisks, h.dropCards
+	r.CPUs, r.RemoveDisks, r.RemoveCards, r.TakeBack = h.cpus, h.dropDisks, h.dropCards, h.takeBack
 	if h.memory != "" {
 		if r.MemoryBytes, err = parseMemory(h.memory); err != nil {
 			return r, usagef("--memory %s: %w", h.memory, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/plain"
 )
 
 // shownGuest is the answer of `pollux guest show`.
@@ -63,6 +64,9 @@ func showGuest(w io.Writer, s *shownGuest) {
 	fmt.Fprintln(w, strings.TrimSpace(line))
 	reasons(w, "against a takeover now", s.Readiness.Reasons)
 	reasons(w, "to be mended all the same", s.Readiness.Cautions)
+	if waits := g.Assignment.Waits(bytesText); len(waits) > 0 {
+		fmt.Fprintln(w, "waits until it is stopped and started:", plain.Text(strings.Join(waits, ", ")))
+	}
 	fmt.Fprintln(w)
 	rows := [][]string{{"HOST", "ROLE", "PROCESS"}}
 	for _, host := range g.Spec.Hosts {

@@ -164,7 +164,7 @@ func TestSuspend(t *testing.T) {
 		}
 	}
 	s.refused("suspended already", "suspend")
-	s.refused("discard its memory", "set", "--memory", "96M")
+	s.refused("discard its memory", "set", "--disk-size", "0=1T")
 	s.refused("discard-memory", "start", "--host", second, "--accept-loss", "all", "--yes")
 	if out, err := s.stage.Node(first).Command(t.Context(), "", "disk", "import", s.file(second, "disk0.raw"), s.file(first, "disk0.raw"), "--force"); err == nil || !strings.Contains(out+err.Error(), "suspended guest") {
 		t.Fatalf("a disk is imported under the saved memory: %v\n%s", err, out)

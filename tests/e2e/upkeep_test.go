@@ -77,8 +77,14 @@ func TestUpkeep(t *testing.T) {
 	}
 	run("backup", "plan", "remove", g.Name)
 
+	run("guest", "set", g.Name, "--cpus", "2")
+	run("guest", "set", g.Name, "--take-back", "--memory", "96M", "--add-disk", "size=16M")
+	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB, a new disk 1 of 16 MiB\n") {
+		t.Errorf("what waits:\n%s", out)
+	}
+	holds("while other hardware waits", "three")
 	run("guest", "stop", g.Name, "--force", "--yes") // it has no power button
-	run("guest", "set", g.Name, "--memory", "96M", "--add-disk", "size=16M", "--add-net", "bridge="+bridge)
+	run("guest", "set", g.Name, "--add-net", "bridge="+bridge)
 	if now, err = stage.Fresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -107,6 +107,14 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 	return nil
 }
 
+// Waits warns of the hardware that a guest does not have before its next stop.
+func Waits(a pact.Assignment) (warnings []string) {
+	if waits := a.Waits(size); len(waits) > 0 {
+		warnings = append(warnings, "until the guest is stopped and started, this waits: "+strings.Join(waits, ", "))
+	}
+	return warnings
+}
+
 // weigh decides what comes of an order for a guest with these hosts. starts is the one that is to start it at once; "": none.
 func weigh(hosts []string, fits []fit, starts string) (warnings []string, refused string) {
 	never, later, tight := make([][]string, len(hosts)), make([][]string, len(hosts)), make([][]string, len(hosts))

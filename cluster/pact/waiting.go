@@ -1,0 +1,126 @@
+package pact
+
+import (
+	"fmt"
+	"slices"
+)
+
+// What a machine can't get while it runs, or while its memory is saved, waits in Assignment.Waiting. It becomes part of the Spec with the entry after
+// which nobody holds the guest's memory any more, so every process that is started from then on has it.
+
+// holdsMemory reports that a process or a file may have the guest's memory, which fits only the machine that it has now.
+func (a Assignment) holdsMemory() bool { return a.Mode != Stopped || a.Suspended.Stands() }
+
+// Next is the guest's spec once it has got what waits.
+func (a Assignment) Next() Spec {
+	s, _ := a.Spec.with(a.Waiting, a.Term) // it was tried when it began to wait
+	return s
+}
+
+// With returns the guest with other hardware, or says why it can't have that.
+func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
+	if h.TakeBack {
+		a.Waiting = Hardware{}
+	}
+	if !a.holdsMemory() {
+		if h.cold(a.Spec) && a.Desired != DesiredStopped {
+			return a, "the guest is about to start; stop it first"
+		}
+		refused = a.fit(h)
+		return a, refused
+	}
+	if a.Suspended.Stands() && !a.Spec.has(Hardware{DiskBytes: h.DiskBytes}) {
+		return a, a.KeepsMachine()
+	}
+	if refused = a.fit(Hardware{DiskBytes: h.DiskBytes, Cards: h.Cards}); refused != "" {
+		return a, refused
+	}
+	h.DiskBytes, h.Cards = nil, nil
+	before := a.Next()
+	next, refused := before.with(h, a.Term)
+	if refused != "" {
+		return a, refused
+	}
+	var w Hardware
+	if next.MemoryBytes != a.Spec.MemoryBytes {
+		w.MemoryBytes = next.MemoryBytes
+	}
+	if next.CPUs != a.Spec.CPUs {
+		w.CPUs = next.CPUs
+	}
+	if next.Clock != a.Spec.Clock {
+		w.Clock = next.Clock
+	}
+	if next.Identity != a.Spec.Identity {
+		w.Identity = &next.Identity
+	}
+	disks := min(len(a.Spec.Disks)-len(a.Waiting.RemoveDisks), len(before.Disks)-len(h.RemoveDisks))
+	cards := min(len(a.Spec.Nets)-len(a.Waiting.RemoveCards), len(before.Nets)-len(h.RemoveCards))
+	w.RemoveDisks, w.AddDisks = exchange(a.Spec.Disks, next.Disks, disks)
+	w.RemoveCards, w.AddCards = exchange(a.Spec.Nets, next.Nets, cards)
+	a.Waiting = w
+	return a, ""
+}
+
+// exchange says which devices go and come, where so many of them stay.
+func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
+	for n := stay; n < len(now); n++ {
+		remove = append(remove, n)
+	}
+	return remove, append(add, next[stay:]...)
+}
+
+// fit gives the guest other hardware at once.
+func (a *Assignment) fit(h Hardware) (refused string) {
+	s, refused := a.Spec.with(h, a.Term)
+	if refused != "" {
+		return refused
+	}
+	if !a.Spec.KeepsState() && s.KeepsState() { // nobody has a copy of its first disk yet, whatever the markers of the time before say
+		a.CurrentDisk.Term, a.Unproven = 0, nil
+	}
+	a.Spec = s
+	return ""
+}
+
+// endWaiting gives the guest what waits, if it can have it now.
+func (a *Assignment) endWaiting() {
+	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting) == "" {
+		a.Waiting = Hardware{}
+	}
+}
+
+// clone shares the identity, which nobody changes.
+func (h Hardware) clone() Hardware {
+	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
+	h.RemoveDisks, h.RemoveCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards)
+	h.AddDisks, h.AddCards = slices.Clone(h.AddDisks), slices.Clone(h.AddCards)
+	return h
+}
+
+// Waits names for people what waits. size puts a number of bytes into words.
+func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
+	w := a.Waiting
+	add := func(is bool, format string, args ...any) {
+		if is {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	add(w.MemoryBytes != 0, "memory %s instead of %s", size(w.MemoryBytes), size(a.Spec.MemoryBytes))
+	add(w.CPUs != 0, "processors %d instead of %d", w.CPUs, a.Spec.CPUs)
+	for _, n := range w.RemoveDisks {
+		add(true, "disk %d is removed", n)
+	}
+	for i, d := range w.AddDisks {
+		add(true, "a new disk %d of %s", len(a.Spec.Disks)-len(w.RemoveDisks)+i, size(d.SizeBytes))
+	}
+	for _, n := range w.RemoveCards {
+		add(true, "network card %d is removed", n)
+	}
+	for i, n := range w.AddCards {
+		add(true, "a new network card %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Bridge)
+	}
+	add(w.Clock != "", "clock %s", w.Clock)
+	add(w.Identity != nil, "another identity")
+	return all
+}
