@@ -173,6 +173,8 @@ type Guest struct {
 	Objective *Objective `json:"objective,omitempty"`
 	// Backups are its plan, its last good backup and the one under way; missing where it has none of them.
 	Backups *Backups `json:"backups,omitempty"`
+	// Drill is what has come of its drills, and their plan; missing where it has neither.
+	Drill *DrillStatus `json:"drill,omitempty"`
 	// CPU is the processor that the guest sees; missing where it sees whatever its host has.
 	CPU *CPU `json:"cpu,omitempty"`
 	// Processes are the data-plane processes on all hosts that answered.

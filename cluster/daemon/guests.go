@@ -5,6 +5,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
@@ -21,6 +22,7 @@ type Guests struct {
 	Backups    *backupjobs.Jobs   // carries out their plans for backups
 	Faults     *trials.Faults     // has faults happen to them
 	Trials     *trials.Trials     // keeps those that are made to be taken over
+	Drills     *drills.Drills     // runs forks of their replicas
 	Hosts      *hosting.Hosts     // knows which hosts can have them
 	Processors *processors.Processors
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
@@ -33,7 +35,8 @@ func (d *Daemon) newGuests() (g Guests) {
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
 		Operators: d.operators, Records: d.records, Events: d.audit,
 	})
-	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records})
+	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine,

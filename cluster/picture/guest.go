@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -24,6 +25,7 @@ type Guest struct {
 	OldCopies []OldCopy
 	Backups   *backupplan.Status  // nil: it has neither a plan nor a backup
 	Objective *coverage.Objective // nil: it has none
+	Drill     *drill.Status       // nil: it has had none, and none is planned
 }
 
 // Process is a process of a guest, on one of its hosts.
