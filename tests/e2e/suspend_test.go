@@ -217,7 +217,7 @@ func TestSuspend(t *testing.T) {
 	s.power(first, false)
 	t.Logf("it had come to this: %v", s.images(first))
 	<-ordered // its answer may have died with the host
-	s.await("the guest was suspended", func(g *console.Guest) bool { return g.State == "suspended" })
+	s.await("the replica had saved it", func(g *console.Guest) bool { return g.Assignment.Suspended.Has(second) })
 	s.must("primary "+second, "resume")
 	s.knows("three")
 

@@ -79,7 +79,6 @@ type Keeper struct {
 // known is what the loop remembers of a living process.
 type known struct {
 	cold     bool      // it was started for a cold start and has had no role since: its memory is blank
-	resumes  pact.Term // the suspension whose image it was started to read; 0: none
 	model    string    // of the CPU that the guest had when the process was started
 	began    time.Time // when this daemon has started it; zero: an earlier one has
 	unwanted time.Time // since when it should have ended; zero: it is wanted
@@ -96,11 +95,10 @@ type (
 	orderEnd   struct{} // this host shuts down, and the guest can't go on elsewhere
 	orderRetry struct{} // without a pause
 	spawnedOne struct {
-		p       *process.Process
-		cold    bool
-		resumes pact.Term
-		model   string // of the CPU
-		err     error
+		p     *process.Process
+		cold  bool
+		model string // of the CPU
+		err   error
 	}
 	said struct {
 		key string
@@ -186,11 +184,11 @@ func (k *Keeper) take(ctx context.Context, e any) {
 		}
 		k.SetNote("")
 		o := k.of(e.p.Party)
-		o.cold, o.resumes, o.model, o.began = e.cold, e.resumes, e.model, time.Now()
+		o.cold, o.model, o.began = e.cold, e.model, time.Now()
 		select {
 		case <-e.p.Done(): // its end was told before it was known
 			k.forget(e.p)
-			k.imageFailed(e.p, e.resumes)
+			k.imageFailed(e.p)
 			k.starts.failed(time.Now(), k.whyEnded(e.p))
 		default:
 			k.mu.Lock()
@@ -303,7 +301,7 @@ func (k *Keeper) whyEnded(p *process.Process) string {
 func (k *Keeper) ended(p *process.Process) {
 	was := *k.of(p.Party)
 	k.forget(p)
-	k.imageFailed(p, was.resumes)
+	k.imageFailed(p)
 	bad := p.Code != link.ExitDone && p.Code != link.ExitReplaced && p.Code != link.ExitDiscarded
 	switch {
 	case was.began.IsZero():
@@ -400,7 +398,7 @@ func (k *Keeper) seen(p *process.Process, a pact.Assignment) plan.Process {
 	o, suits := k.of(p.Party), p.Suits(a.Spec)
 	_, s, _ := p.Said()
 	return plan.Process{
-		Resumes: o.resumes, Loaded: s.Memory != nil && s.Memory.Read,
+		Resumes: p.Resumes, Loaded: s.Memory != nil && s.Memory.Read,
 		Party: p.Party, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
 		Moved: k.moved(p), Outdated: a.Mode == pact.Solo && (!suits || k.outdated(p)),
 	}
@@ -506,7 +504,7 @@ func (k *Keeper) spawn(ctx context.Context, a pact.Assignment, cold bool, resume
 	k.spawning = true
 	k.host.Tasks.Begin(func() {
 		p, err := k.host.spawn(a, resumes, k.tellFrom)
-		k.tell(spawnedOne{p, cold, resumes, a.Spec.CPU.Model, err})
+		k.tell(spawnedOne{p, cold, a.Spec.CPU.Model, err})
 	})
 }
 

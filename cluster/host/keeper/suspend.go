@@ -41,12 +41,12 @@ func (k *Keeper) image(a pact.Assignment) (i plan.Image) {
 }
 
 // imageFailed notes why a process that has ended leaves no image that is of use.
-func (k *Keeper) imageFailed(p *process.Process, resumes pact.Term) {
+func (k *Keeper) imageFailed(p *process.Process) {
 	a, _ := k.host.guest(k.Guest)
 	why := p.LastWords()
 	switch {
 	case p.Code == link.ExitUnusable:
-		k.saved.failedIn = resumes
+		k.saved.failedIn = p.Resumes
 	case a.Suspended.Writes(p.Party) && why != "":
 		k.saved.failedIn = a.Term
 	default:

@@ -22,9 +22,9 @@ func (v View) suspended(p *Steps) {
 	if p.Say = v.imageNews(); len(p.Say) > 0 {
 		return
 	}
-	resumes := a.Desired == pact.DesiredRunning && v.Resumes && s.Has(v.Host)
+	wanted := a.Desired == pact.DesiredRunning && s.Has(v.Host)
 	switch {
-	case !resumes:
+	case !wanted || !v.Resumes:
 	case v.Ending:
 		p.Blocked = v.Host + " shuts down; the guest is resumed when it is back"
 	case v.Disk.Unread != "":
@@ -32,17 +32,17 @@ func (v View) suspended(p *Steps) {
 	default:
 		p.Blocked = cmp.Or(v.Unfit, v.Waits)
 	}
-	resumes = resumes && p.Blocked == ""
 	for _, o := range v.Processes {
 		switch {
 		case s.Writes(o.Party): // it has all the time that it needs
-		case !resumes || o.Resumes != s.Term:
+		case !wanted || o.Resumes != s.Term || v.Ending && !o.Loaded:
+			// One that reads the image stays, also if another host is preferred by now: its Start may be on the way, and would end the suspension.
 			p.Abandon = append(p.Abandon, o.Party)
 		case o.Ready && o.Loaded:
 			p.Start = &pact.Command{Kind: pact.Start, Guest: a.Guest, Term: a.Term, By: o.Party, Resume: true}
 		}
 	}
-	if resumes && len(v.Processes) == 0 {
+	if wanted && v.Resumes && p.Blocked == "" && len(v.Processes) == 0 {
 		p.Spawn, p.Resumes = true, s.Term
 	}
 }

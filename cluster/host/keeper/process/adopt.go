@@ -66,7 +66,8 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 			continue
 		}
 		party := pact.Party{Host: h.host, Incarnation: incarnation}
-		p := newProcess(program, link.ProcessConfig{Guest: guest, Party: party, Spec: h.spec(f)}, f, log, events(guest))
+		c := h.started(f)
+		p := newProcess(program, link.ProcessConfig{Guest: guest, Party: party, Spec: c.Spec, Resumes: c.Resumes}, f, log, events(guest))
 		pid, ok := pids[f]
 		err := errEnded
 		if ok {

@@ -17,11 +17,10 @@ func (p *Process) Suits(s pact.Spec) bool {
 		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool { return a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes })
 }
 
-// spec is what a process was started with, by its configuration; its zero value: that can't be read.
-func (h home) spec(file string) pact.Spec {
-	var c link.ProcessConfig
+// started is the configuration that a process was started with; its zero value: that can't be read.
+func (h home) started(file string) (c link.ProcessConfig) {
 	if b, err := h.readOwn(file); err != nil || json.Unmarshal(b, &c) != nil {
-		return pact.Spec{}
+		return link.ProcessConfig{}
 	}
-	return c.Spec
+	return c
 }

@@ -44,6 +44,7 @@ type Process struct {
 	program []string  // its command, for its scribe
 	Began   time.Time // it was started then
 	spec    pact.Spec // with which it was started; its zero value: nobody knows
+	Resumes pact.Term // the suspension whose image it was started to read; 0: none
 
 	mu     sync.Mutex
 	proc   *os.Process // by a descriptor, so that a number that was given away does no harm
@@ -86,7 +87,7 @@ type (
 
 func newProcess(program []string, cfg link.ProcessConfig, path string, log *zap.Logger, events func(any)) *Process {
 	return &Process{
-		Guest: cfg.Guest, Party: cfg.Party, path: path, events: events, program: program, spec: cfg.Spec,
+		Guest: cfg.Guest, Party: cfg.Party, path: path, events: events, program: program, spec: cfg.Spec, Resumes: cfg.Resumes,
 		log:  log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.Party)),
 		poke: make(chan struct{}, 1), exited: make(chan struct{}), Began: modified(path),
 	}
