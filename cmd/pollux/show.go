@@ -62,6 +62,7 @@ func showGuest(w io.Writer, s *shownGuest) {
 		line += " " + more
 	}
 	fmt.Fprintln(w, strings.TrimSpace(line))
+	showDiskJobs(w, g.DiskJobs)
 	reasons(w, "against a takeover now", s.Readiness.Reasons)
 	reasons(w, "to be mended all the same", s.Readiness.Cautions)
 	if waits := g.Assignment.Waits(bytesText); len(waits) > 0 {

@@ -40,6 +40,9 @@ var (
 	machine = rule{
 		what: "a machine's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "host-1",
 	}
+	snapshot = rule{
+		what: "a snapshot's name", form: user.form, most: user.most, inside: user.inside, ends: true, example: "before-upgrade",
+	}
 	probe = rule{
 		what: "a probe's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "ehr-sql",
 	}
@@ -92,6 +95,9 @@ func Probe(name string) error { return probe.check(name) }
 
 // User says what is wrong with the name of a user of the API.
 func User(name string) error { return user.check(name) }
+
+// Snapshot says what is wrong with the name of a snapshot.
+func Snapshot(name string) error { return snapshot.check(name) }
 
 // Interface says what is wrong with the name of a bridge or another network interface of a host.
 func Interface(name string) error {
