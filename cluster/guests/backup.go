@@ -20,7 +20,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 		return "", err
 	}
 	if !a.Runs() {
-		return "", fmt.Errorf("%w: the guest is stopped: copy its disks on %s with `pollux disk export`", refusal.ErrRefused, a.CurrentDisk.Host)
+		return "", fmt.Errorf("%w: the guest does not run: copy its disks on %s with `pollux disk export`", refusal.ErrRefused, a.CurrentDisk.Host)
 	}
 	if err := backupplan.CheckDirectory(dir); err != nil {
 		return "", fmt.Errorf("%w: %w", refusal.ErrRefused, err)

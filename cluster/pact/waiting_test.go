@@ -91,3 +91,18 @@ func TestWaitingChangesAddUp(t *testing.T) {
 		}
 	})
 }
+
+// A restore ends a suspension, so that its memory never runs with the restored disks. The guest gets what waits then, which must not be other disks.
+func TestARestoreOfASuspendedGuest(t *testing.T) {
+	w := newWorld(t)
+	w.must(toProtected...)
+	a := w.must(Command{Kind: Stop, By: a1, Suspend: true}, Command{Kind: Saved, By: b1}, Command{Kind: SetHardware, Hardware: Hardware{RemoveDisks: []int{0}}})
+	restore := Command{Kind: RestoreDisks, Restoration: &Restoration{Host: "a", DiskBytes: a.Spec.DiskBytes(), Created: a.Created}, Desired: DesiredRunning}
+	if why := w.refused(restore); !strings.Contains(why, "other disks wait") {
+		t.Error(why)
+	}
+	if a = w.must(Command{Kind: SetHardware, Hardware: Hardware{TakeBack: true, CPUs: 2}}, restore); a.Suspended.Stands() || a.Spec.CPUs != 2 {
+		t.Errorf("%+v", a)
+	}
+	w.refused(Command{Kind: Start, By: b2, Resume: true})
+}

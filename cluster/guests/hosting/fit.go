@@ -109,7 +109,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 
 // Waits warns of the hardware that a guest does not have before its next stop.
 func Waits(a pact.Assignment) (warnings []string) {
-	if waits := a.Waits(size); len(waits) > 0 {
+	if waits := a.Waits(Size); len(waits) > 0 {
 		warnings = append(warnings, "until the guest is stopped and started, this waits: "+strings.Join(waits, ", "))
 	}
 	return warnings
