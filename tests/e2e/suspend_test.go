@@ -164,7 +164,7 @@ func TestSuspend(t *testing.T) {
 		}
 	}
 	s.refused("suspended already", "suspend")
-	s.refused("discard its memory", "set", "--memory", "96M")
+	s.refused("discard its memory", "set", "--disk-size", "0=1T")
 	s.refused("discard-memory", "start", "--host", second, "--accept-loss", "all", "--yes")
 	if out, err := s.stage.Node(first).Command(t.Context(), "", "disk", "import", s.file(second, "disk0.raw"), s.file(first, "disk0.raw"), "--force"); err == nil || !strings.Contains(out+err.Error(), "suspended guest") {
 		t.Fatalf("a disk is imported under the saved memory: %v\n%s", err, out)
@@ -217,7 +217,7 @@ func TestSuspend(t *testing.T) {
 	s.power(first, false)
 	t.Logf("it had come to this: %v", s.images(first))
 	<-ordered // its answer may have died with the host
-	s.await("the guest was suspended", func(g *console.Guest) bool { return g.State == "suspended" })
+	s.await("the replica had saved it", func(g *console.Guest) bool { return g.Assignment.Suspended.Has(second) })
 	s.must("primary "+second, "resume")
 	s.knows("three")
 
