@@ -67,6 +67,23 @@ func (s *sleeper) knows(word string) {
 	}
 }
 
+// busy has the guest write to its disk without a pause, so that requests are in flight when it stands still. What is returned sees that it has gone on
+// with that, and ends it.
+func (s *sleeper) busy() (goesOn func()) {
+	s.t.Helper()
+	s.ask("LEDGER.SYNC", "4096")
+	return func() {
+		s.t.Helper()
+		resumed := s.ask("LEDGER.SYNCED").Number
+		for end := time.Now().Add(time.Minute); s.ask("LEDGER.SYNCED").Number < resumed+2; {
+			if time.Now().After(end) {
+				s.t.Fatal("the guest waits for a request to its disk")
+			}
+		}
+		s.ask("LEDGER.SYNC", "0")
+	}
+}
+
 func (s *sleeper) await(what string, wanted func(*console.Guest) bool) *console.Guest {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
@@ -151,6 +168,7 @@ func TestSuspend(t *testing.T) {
 
 	t.Log("both hosts are switched off and on, and the one that was the replica resumes the guest")
 	s.learn("one")
+	goesOn := s.busy()
 	asked := time.Now()
 	before := s.ask("LEDGER.TIME").Number
 	answered := time.Now()
@@ -186,6 +204,7 @@ func TestSuspend(t *testing.T) {
 		t.Errorf("%v have passed for the guest, and between %v and %v for the world", passed, least, most)
 	}
 	s.knows("one")
+	goesOn()
 	s.protected()
 	s.noImages(first, second)
 
@@ -241,7 +260,11 @@ func TestSuspend(t *testing.T) {
 	room(2 * g.Spec.MemoryBytes)
 	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
 	s.must("primary "+second, "resume")
+	goesOn = s.busy()
+	s.must("its memory is saved on "+second+")", "suspend")
+	s.must("primary "+second, "resume")
 	s.knows("four")
+	goesOn()
 
 	t.Log("somebody writes to its disk meanwhile: the memory is lost, and the guest boots only when it is told to")
 	s.must("suspended, term", "suspend")
