@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -153,6 +154,7 @@ func (c *Cluster) configure(ctx context.Context, h *Host) error {
 	s := c.lab.settings(h.Name, h.Number, StateDir)
 	s["replication_address"] = Replication.Address(h.Number).String()
 	s["bridges"] = map[string]string{"lan": bridge}
+	maps.Copy(s, c.lab.options.Settings)
 	b, err := toml.Marshal(s)
 	if err != nil {
 		return err

@@ -44,6 +44,8 @@ type Options struct {
 	Firmware bool
 	// Bare hosts have no Pollux, and Debian's dpkg to install it with. What is written to their root outlives power cuts.
 	Bare bool
+	// Settings are further keys of the hosts' pollux.toml.
+	Settings map[string]any
 	// Kernel of the hosts: parts.Ordinary or parts.Cloud, their emulator's where it is empty.
 	Kernel string
 	// Pollux is the program under test; empty: what POLLUX_LAB_PROGRAM names, or else it is built from the
@@ -101,11 +103,8 @@ type Lab struct {
 func New(t testing.TB, o Options) *Lab {
 	t.Helper()
 	Need(t)
-	if keep := os.Getenv(DirVariable); keep != "" && o.Dir == "" {
-		o.Dir = filepath.Join(keep, strings.ReplaceAll(t.Name(), "/", "-"))
-		if err := errors.Join(os.RemoveAll(o.Dir), os.MkdirAll(o.Dir, 0o755)); err != nil {
-			t.Fatal(err)
-		}
+	if o.Dir == "" {
+		o.Dir = KeptDir(t)
 	}
 	l, err := Open(t.Context(), o, t.Logf)
 	if err != nil {
@@ -121,6 +120,20 @@ func New(t testing.TB, o Options) *Lab {
 		}
 	})
 	return l
+}
+
+// KeptDir is an empty directory for the lab of a test if DirVariable wants it kept, and otherwise "".
+func KeptDir(t testing.TB) string {
+	t.Helper()
+	keep := os.Getenv(DirVariable)
+	if keep == "" {
+		return ""
+	}
+	dir := filepath.Join(keep, strings.ReplaceAll(t.Name(), "/", "-"))
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // Need skips a test where no lab is wanted or possible.

@@ -176,13 +176,7 @@ func TestMovesIn(t *testing.T) {
 	lab.Need(t)
 	s := &stage{T: t, began: time.Now(), last: time.Now()}
 	t.Cleanup(func() {
-		if t.Failed() && s.cluster != nil {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			var b strings.Builder
-			s.cluster.CopyLogs(ctx, &b)
-			t.Log(b.String())
-		}
+		s.explain()
 		s.close()
 	})
 	ctx := t.Context()

@@ -34,6 +34,9 @@ const (
 // patience bounds a step that nobody waits for without end.
 const patience = 6 * time.Minute
 
+// patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
+const patientBoot = " systemd.default_timeout_start_sec=30min"
+
 // stage is two lab hosts and a witness with one protected guest, and a client machine with Debian's tools.
 type stage struct {
 	*testing.T
@@ -58,6 +61,8 @@ type options struct {
 	uefi   bool
 	// qemu puts QEMU on the hosts too.
 	qemu bool
+	// upkeep gives the hosts the memory and the settings for a drill.
+	upkeep bool
 	// protectedBoot has the guest protected while it boots, which takes longer than to boot and protect it then.
 	protectedBoot bool
 }
@@ -103,13 +108,7 @@ func newStage(t *testing.T, o options) *stage {
 			kept = s
 			return
 		}
-		if s.cluster != nil {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			var b strings.Builder
-			s.cluster.CopyLogs(ctx, &b)
-			t.Log(b.String())
-		}
+		s.explain()
 		s.close()
 	})
 	if fresh {
@@ -118,6 +117,18 @@ func newStage(t *testing.T, o options) *stage {
 		s.again()
 	}
 	return s
+}
+
+// explain tells what the daemons and guests have said, if the test has failed.
+func (s *stage) explain() {
+	if !s.Failed() || s.cluster == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	var b strings.Builder
+	s.cluster.CopyLogs(ctx, &b)
+	s.Log(b.String())
 }
 
 // close ends the lab.
@@ -150,15 +161,21 @@ func (s *stage) build() {
 		maps.Copy(wanted.Data, s.qemuFiles())
 		wanted.Modules = append(wanted.Modules, "vhost_net")
 	}
+	if o.upkeep {
+		wanted.MemoryMiB, wanted.DiskMiB, wanted.Settings = 1536+2*o.memory, 8192, upkeepSettings
+	}
 	s.open(wanted)
 	args := []string{"--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--disk", fmt.Sprintf("size=%d", s.image.DiskBytes), "--net", "bridge=lan"}
 	if o.uefi {
 		args = append(args, "--firmware", "uefi")
 	} else {
-		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", s.image.Cmdline)
+		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", s.image.Cmdline+patientBoot)
 	}
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	b := s.lab.Host("b")
+	if o.upkeep { // with a mark its image counts as an old copy, of which only what differs is sent
+		s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")
+	}
 	if !o.protectedBoot {
 		s.must("host b is off for now", b.PowerOff(ctx))
 	}
@@ -177,6 +194,7 @@ func (s *stage) open(wanted lab.Options) {
 	logf := func(format string, a ...any) { s.Logf(format, a...) }
 	tree, err := images.Client(ctx, parts.Cached(""), logf)
 	s.must("the client's tools are there", err)
+	wanted.Dir = lab.KeptDir(s.T)
 	s.lab, err = lab.Open(ctx, wanted, logf)
 	s.must("the lab is built", err)
 	s.client = s.lab.Client("client")
@@ -323,7 +341,7 @@ func (s *stage) login() {
 // protected waits until the guest is protected.
 func (s *stage) protected() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 3*patience) // on a busy machine a whole copy takes more than one
 	defer cancel()
 	s.must("the guest is protected", s.cluster.WaitProtected(ctx, guestName))
 }

@@ -1,0 +1,160 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/lab"
+)
+
+// upkeepSettings have a drill's command that PostgreSQL itself must answer, not only the guest's kernel: it asks whether the server speaks TLS.
+// A host that copies disks beside its guest, on its one emulated processor, may be silent for longer than the lab's other hosts.
+var upkeepSettings = map[string]any{"timeouts": map[string]string{
+	"silence": "10s", "stream_heartbeat": "500ms", "raft_heartbeat": "10s", "raft_election": "10s", "raft_lease": "8s", "propose": "30s", "stop": "2m",
+}, "drills": map[string]any{"commands": map[string][]string{
+	"postgres": {"/bin/sh", "-c", `printf '\000\000\000\010\004\322\026\057' | nc $POLLUX_ADDRESS 5432 | grep -q '^[SN]'`},
+}}}
+
+// What the manual has an operator do to a guest over the years, while its database serves clients. Each step is a test of its own, which runs
+// also after one that has failed.
+func TestUpkeep(t *testing.T) {
+	s := newStage(t, options{upkeep: true})
+	for _, step := range upkeep {
+		s.part(t, step.name, step.run)
+	}
+}
+
+var upkeep = []struct {
+	name string
+	run  func(*stage)
+}{
+	{"drill", (*stage).drill},
+	{"grow", (*stage).grow},
+}
+
+// part runs a subtest of t, from where tests begin.
+func (s *stage) part(t *testing.T, name string, run func(*stage)) {
+	t.Run(name, func(part *testing.T) {
+		s.T = part
+		part.Cleanup(func() { s.T = t })
+		defer s.explain()
+		s.again()
+		s.databaseUp()
+		run(s)
+	})
+}
+
+// pollux types a command on a host. It has to succeed.
+func (s *stage) pollux(h *lab.Host, words ...string) string {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	defer cancel()
+	out, err := s.cluster.Pollux(ctx, h, words...)
+	s.must(fmt.Sprintf("%s# pollux %s\n%s", h.Name, strings.Join(words, " "), strings.TrimSpace(out)), err)
+	return out
+}
+
+// onHost runs a shell script on a host, and inGuest one in the guest. They have to succeed.
+func (s *stage) onHost(h *lab.Host, script string) string {
+	s.Helper()
+	out, err := h.Exec(s.Context(), "sh", "-c", script)
+	s.must(fmt.Sprintf("%s# %s\n%s", h.Name, script, strings.TrimSpace(out)), err)
+	return strings.TrimSpace(out)
+}
+
+func (s *stage) inGuest(script string) string {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	defer cancel()
+	out, err := s.ssh(ctx, script)
+	s.must(fmt.Sprintf("guest# %s\n%s", script, strings.TrimSpace(out)), err)
+	return strings.TrimSpace(out)
+}
+
+func (s *stage) status() *console.Guest {
+	s.Helper()
+	g, err := s.cluster.Status(s.Context(), guestName)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return g
+}
+
+// stillProtected checks that the guest has kept the protection that it had.
+func (s *stage) stillProtected(before *console.Guest) {
+	s.Helper()
+	if g := s.status(); g.Term != before.Term {
+		s.Errorf("the guest was protected in term %d, and is %s in term %d", before.Term, g.State, g.Term)
+	}
+}
+
+// busy starts a load, and returns once it is under way.
+func (s *stage) busy() *load {
+	s.Helper()
+	l := s.startLoad()
+	l.more(10)
+	return l
+}
+
+// unharmed ends a load that has to go on over the connections that it began with, and to find all that it was told.
+func (l *load) unharmed() {
+	l.s.Helper()
+	l.more(10)
+	l.end()
+	l.check(l.s.Context())
+}
+
+func (s *stage) drillWords(probes ...string) []string {
+	words := []string{"guest", "drill", guestName, "--address", s.address + "/24", "--timeout", "10m"}
+	for _, p := range probes {
+		words = append(words, "--probe", p)
+	}
+	return words
+}
+
+func (s *stage) drill() {
+	l, before := s.busy(), s.status()
+	primary, _ := s.hosts()
+	s.pollux(primary, s.drillWords("tcp:5432", "command:postgres")...)
+	s.stillProtected(before)
+	l.unharmed()
+}
+
+// larger is the order that adds 32 MiB to the guest's disk, and the size that it has then.
+func (s *stage) larger() (words []string, size uint64) {
+	size = s.status().Spec.Disks[0].SizeBytes + 32<<20
+	return []string{"guest", "set", guestName, "--disk-size", fmt.Sprintf("0=%dM", size>>20)}, size
+}
+
+// seesSize waits until Linux knows of a disk's size, and has it write to the end.
+func (s *stage) seesSize(disk string, size uint64) {
+	s.Helper()
+	s.eventually("Linux sees the size of "+disk, func(ctx context.Context) error {
+		_, err := s.ssh(ctx, fmt.Sprintf(`n=$(blockdev --getsize64 %s); echo $n >&2; [ $n = %d ]`, disk, size))
+		return err
+	})
+	s.inGuest(fmt.Sprintf("echo the end | dd of=%s oflag=direct conv=sync,fsync bs=4096 seek=%d status=none", disk, size/4096-1))
+}
+
+// hasEnd reads what seesSize has written, past the guest's cache.
+func (s *stage) hasEnd(disk string, size uint64) {
+	s.Helper()
+	if got := s.inGuest(fmt.Sprintf(`dd if=%s iflag=direct bs=4096 skip=%d status=none | tr -d '\0'`, disk, size/4096-1)); got != "the end" {
+		s.Errorf("%s ends with %q", disk, got)
+	}
+}
+
+func (s *stage) grow() {
+	l, before := s.busy(), s.status()
+	primary, _ := s.hosts()
+	words, size := s.larger()
+	s.pollux(primary, words...)
+	s.seesSize("/dev/vda", size)
+	s.stillProtected(before)
+	s.must("the guest is switched over", s.cluster.Switchover(s.Context(), guestName))
+	s.hasEnd("/dev/vda", size)
+	l.unharmed()
+}
