@@ -42,6 +42,7 @@ func (e *exposition) cluster(v view) {
 		e.backups(g.Name, g.Backups)
 		e.drills(g.Name, g.Drill)
 	}
+	e.sites(v.Sites)
 	for _, g := range v.Readiness.Guests {
 		e.yes("pollux_guest_ready", g.Ready, g.Name)
 		if g.Percent != nil {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -133,6 +134,14 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "POST /api/v1/receivers", allow: admins, answer: s.addReceiver},
 		{pattern: "DELETE /api/v1/receivers/{name}", allow: admins, answer: s.removeReceiver},
 		{pattern: "POST /api/v1/receivers/{name}/test", allow: staff, answer: s.testReceiver},
+		{pattern: "GET /api/v1/sites", allow: everyUser, answer: s.sites},
+		{pattern: "POST /api/v1/sites", allow: admins, answer: s.setSite},
+		{pattern: "DELETE /api/v1/sites/{name}", allow: admins, answer: s.aboutSite((*sites.Sites).Remove)},
+		{pattern: "POST /api/v1/sites/{name}/revoke", allow: admins, answer: s.aboutSite((*sites.Sites).Revoke)},
+		{pattern: "POST /api/v1/sites/{name}/takeover", allow: admins, answer: s.takeOverSite},
+		{pattern: "POST /api/v1/deposit/greet", open: true, answer: s.deposit(greetSite)}, // these three want a site's token
+		{pattern: "POST /api/v1/deposit/offer", open: true, answer: s.deposit(s.offerCopy)},
+		{pattern: "POST /api/v1/deposit/bytes/{guest}/{sum}/{at}", open: true, answer: s.deposit(s.putCopy)},
 		{pattern: livez, open: true, answer: s.live},
 		{pattern: "GET /metrics", allow: everyUser, answer: s.metrics},
 		{pattern: "GET /readyz", allow: everyUser, answer: s.ready},

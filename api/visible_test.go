@@ -26,6 +26,11 @@ var seen = map[string]string{
 		backupplan.Plan: Directory Host When Zone
 		backupplan.Running: Host
 		backupplan.Status: Undeleted
+		site.Copy: Error Guest
+		site.From: Directory Host
+		site.Settings: Name
+		site.Taken: Error Guest Warnings
+		site.To: Address Guests
 		console.Account: Session
 		console.CPU: Brand Features Kernel Level MSRList Microcode Policy Problem Vendor XCR0
 		console.CertificateTimes: Serial
@@ -100,6 +105,7 @@ var seen = map[string]string{
 // looks are the answers to all GET requests of users, empty.
 var looks = map[string]any{
 	"GET /api/v1/receivers": []console.Receiver{},
+	"GET /api/v1/sites":     []console.Site{},
 
 	"GET /api/v1/status":                console.ClusterStatus{},
 	"GET /api/v1/alarms":                []alarms.Alarm{},

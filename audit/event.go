@@ -54,6 +54,8 @@ const (
 	GuestSuspend Kind = "guest-suspend"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
+	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
+	SiteCopy Kind = "site-copy"
 	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
 	Drill Kind = "drill"
 )
@@ -65,7 +67,7 @@ func Kinds() []Kind {
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestRestore, GuestSnapshot,
 		GuestSuspend,
-		BackupPlan,
+		SiteCopy, BackupPlan,
 		Drill,
 	}
 }

@@ -3,6 +3,7 @@ package member
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -322,8 +323,20 @@ func (f *fake) backUp(m link.Message) {
 	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.Party.Host), "", ""
 	if m.Order.Stream {
 		d := link.BackupDisk{Conn: m.File, Number: m.Order.Disk}
+		write := func() error {
+			return cmp.Or(d.Truncate(1<<20), d.Data([]byte(text), 0, true), d.Zeros(1<<16, 15<<16))
+		}
+		if data, err := os.ReadFile(filepath.Join(filepath.Dir(m.Order.Path), backupHolds+f.cfg.Guest)); err == nil {
+			write = func() error {
+				err := d.Truncate(int64(len(data)))
+				for at := 0; at < len(data); at += 1 << 16 {
+					err = cmp.Or(err, d.Data(data[at:][:1<<16], int64(at), true))
+				}
+				return err
+			}
+		}
 		for _, do := range []func() error{
-			func() error { return d.Truncate(1 << 20) }, func() error { return d.Data([]byte(text), 0, true) }, func() error { return d.Zeros(1<<16, 15<<16) },
+			write,
 			func() error {
 				if m.Order.Near {
 					return link.NearDisk{BackupDisk: &d}.Near()
@@ -349,6 +362,9 @@ func (f *fake) backUp(m link.Message) {
 
 // holdsBackups, with the name of a host, is a file beside a directory into which the backups of that host stand still.
 const holdsBackups = "hold-"
+
+// backupHolds, with the name of a guest, is a file in the same place with the disk that its backups get.
+const backupHolds = "disk-"
 
 // giveUpBackup ends one that stands still; mu is held.
 func (f *fake) giveUpBackup(why string) {

@@ -78,6 +78,10 @@ var given = map[string]struct {
 	"POST /api/v1/receivers":                     {"/new-receiver/email", url.Values{"name": {"x"}}, "/receivers", `href="/new-receiver/email"`},
 	"DELETE /api/v1/receivers/{name}":            {"/receivers/night/remove", url.Values{"name": {"night"}}, "/receivers", `href="/receivers/night"`},
 	"POST /api/v1/receivers/{name}/test":         {"/receivers/night/test", nil, "/receivers", `action="/receivers/night/test"`},
+	"POST /api/v1/sites":                         {"/sites", url.Values{"site": {"x"}, "quota": {"1"}}, "/sites", `action="/sites"`},
+	"DELETE /api/v1/sites/{name}":                {"/sites/north/do/remove", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/remove"`},
+	"POST /api/v1/sites/{name}/revoke":           {"/sites/north/do/revoke", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/revoke"`},
+	"POST /api/v1/sites/{name}/takeover":         {"/sites/north/do/takeover", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/takeover"`},
 }
 
 // leftOut are the others, and why no page gives them.

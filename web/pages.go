@@ -25,5 +25,8 @@ func pages() []page {
 		{path: "/account", name: "account", fixed: true, look: lookAccount},
 		{path: "/account/codes", name: "codes", fixed: true, look: lookCodes},
 		{path: "/reports", name: "reports", look: lookReports},
+		{path: "/sites", name: "sites", look: lookSites},
+		{path: "/sites/{name}", name: "sites", look: lookSites},
+		{path: "/sites/{name}/do/{order}", name: "order", fixed: true, look: ofSites.look},
 	}
 }

@@ -13,7 +13,10 @@ const (
 	BackupOverdue   = "backup-overdue"   // a guest with a plan has no good backup of its last time
 	BackupFailed    = "backup-failed"    // attempts keep failing
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
-	DrillOverdue    = "drill-overdue"    // a drill of its plan has not passed
+
+	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
+	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
+	DrillOverdue  = "drill-overdue"   // a drill of its plan has not passed
 
 	NoMajority     = "no-majority"      // nothing can be decided
 	NoSpareVoter   = "no-spare-voter"   // after the next loss of a voter nothing can be decided
@@ -88,7 +91,10 @@ var kinds = map[string]kind{
 	BackupOverdue:   {Careful, "a-backup-is-overdue-or-fails"},
 	BackupFailed:    {Careful, "a-backup-is-overdue-or-fails"},
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
-	DrillOverdue:    {Careful, "a-drill-is-overdue"},
+
+	SiteCopyOld:   {Careful, "a-copy-at-another-site-is-too-old"},
+	SiteTakenOver: {Act, "another-site-has-taken-over"},
+	DrillOverdue:  {Careful, "a-drill-is-overdue"},
 
 	NoMajority:     {Act, "no-majority-of-the-voters"},
 	NoSpareVoter:   {Careful, "the-next-loss-of-a-voter-leaves-no-majority"},

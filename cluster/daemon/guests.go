@@ -10,6 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
 )
 
@@ -27,6 +28,7 @@ type Guests struct {
 	Hosts      *hosting.Hosts     // knows which hosts can have them
 	Restores   *guests.Restores   // plans their restores, clones and snapshots
 	DiskJobs   *restores.Desk     // carries those out
+	Sites      *sites.Sites       // sends their backups to other clusters, and takes those of others
 	Processors *processors.Processors
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
 }
@@ -59,6 +61,10 @@ func (d *Daemon) newGuests() (g Guests) {
 		Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
 	g.Restores = guests.NewRestores(parts, g.DiskJobs)
+	g.Sites = sites.New(sites.Parts{
+		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
+		Operators: d.operators, Records: d.records, Events: d.audit,
+	})
 	g.Faults = trials.NewFaults(d.node, d.operators, g.Orders)
 	g.Trials = trials.New(trials.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,

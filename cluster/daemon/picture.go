@@ -33,6 +33,7 @@ func (d *Daemon) Picture(hosts map[string]HostInfo) *picture.Picture {
 			p.Maintenance = append(p.Maintenance, m)
 		}
 	}
+	p.Sites = d.guests.Sites.Status(p.Now)
 	p.Guests = d.PictureGuests(hosts)
 	for i := range p.Guests {
 		p.Guests[i].Unfit = d.unfit(&p.Guests[i].Assignment)

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -35,6 +36,7 @@ type Picture struct {
 	Quorum      Quorum
 	Guests      []Guest
 	Maintenance []maintenance.Host
+	Sites       []site.Status
 
 	KeptOut     []pact.Out
 	Certificate peers.Certificate // of this member

@@ -6,6 +6,7 @@ import "github.com/spf13/cobra"
 func (p *program) addRooms(root *cobra.Command, add func(group string, commands ...*cobra.Command)) {
 	add("guests", p.diskCommand())
 	add("guests", p.backupCommand())
+	add("cluster", p.siteCommand())
 	add("cluster", p.alertCommand())
 	add("try", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
 	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), manPagesCommand())

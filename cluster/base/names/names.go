@@ -43,6 +43,9 @@ var (
 	snapshot = rule{
 		what: "a snapshot's name", form: user.form, most: user.most, inside: user.inside, ends: true, example: "before-upgrade",
 	}
+	site = rule{
+		what: "a site's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "north",
+	}
 	probe = rule{
 		what: "a probe's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "ehr-sql",
 	}
@@ -89,6 +92,9 @@ func Guest(name string) error { return guest.check(name) }
 
 // Machine says what is wrong with the name of a member of the cluster: a DNS label in lower case.
 func Machine(name string) error { return machine.check(name) }
+
+// Site says why a name can't be that of another site.
+func Site(name string) error { return site.check(name) }
 
 // Probe says why a command that drills run can't have that name.
 func Probe(name string) error { return probe.check(name) }

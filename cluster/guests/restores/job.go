@@ -166,8 +166,8 @@ func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 	return end
 }
 
-// roomIn is the room for a directory in the state directory, which may not be there yet.
-func roomIn(dir string) (Room, error) {
+// RoomIn is the room for a directory in the state directory, which may not be there yet.
+func RoomIn(dir string) (Room, error) {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
 	if errors.Is(err, unix.ENOENT) {
@@ -181,7 +181,7 @@ func roomIn(dir string) (Room, error) {
 
 // full says that a job must not write any more into a directory.
 func full(dir string) error {
-	r, err := roomIn(dir)
+	r, err := RoomIn(dir)
 	if err != nil {
 		return err
 	}

@@ -63,10 +63,10 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 			}
 			f.DataBytes += uint64(n)
 		}
-		if f.Restores, err = roomIn(disks.StagingDir(d.p.Config)); err != nil {
+		if f.Restores, err = RoomIn(disks.StagingDir(d.p.Config)); err != nil {
 			return f, err
 		}
-		f.Snapshots, err = roomIn(d.shelf.Dir())
+		f.Snapshots, err = RoomIn(d.shelf.Dir())
 		return f, err
 	})
 	if err != nil && !errors.Is(err, refusal.ErrRefused) {

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,7 +45,11 @@ type Folder struct {
 	Backups int // that have all their images, with all that these build on
 	Damaged bool
 	number  int
+	whole   map[int]*dates // of those Backups, by their numbers
 }
+
+// dates say when a backup was made, and when the last of its files was written.
+type dates struct{ made, written time.Time }
 
 // Folders are those of an owner in a directory.
 type Folders struct {
@@ -71,7 +76,8 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		}
 		folder := Folder{Name: e.Name(), number: l.Number}
 		var damage error
-		folder.Backups, damage, err = f.check(ctx, dir, false)
+		folder.whole, damage, err = f.check(ctx, dir, false)
+		folder.Backups = len(folder.whole)
 		_, unmarked := dir.Lstat(damagedFile)
 		dir.Close()
 		if err != nil {
@@ -135,11 +141,11 @@ func (f Folders) images(dir *os.Root) ([]found, error) {
 	return slices.DeleteFunc(files, func(i found) bool { return !f.owns(i.series) }), err
 }
 
-// check counts the whole backups of a folder, and says what is wrong with the first one that is not.
-func (f Folders) check(ctx context.Context, dir *os.Root, data bool) (whole int, damage, err error) {
+// check finds the whole backups of a folder, and says what is wrong with the first one that is not.
+func (f Folders) check(ctx context.Context, dir *os.Root, data bool) (whole map[int]*dates, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
-		return 0, nil, err
+		return nil, nil, err
 	}
 	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), tell: func(int64, int64) {}, skipsData: !data}
 	c.all(files)
@@ -152,9 +158,17 @@ func (f Folders) check(ctx context.Context, dir *os.Root, data bool) (whole int,
 			damage = fmt.Errorf("%s: %s", file.name, why)
 		}
 	}
-	for _, is := range good {
-		if is {
-			whole++
+	whole = map[int]*dates{}
+	for _, file := range files {
+		if !good[file.number] {
+			continue
+		}
+		info, err := dir.Lstat(file.name)
+		if err != nil {
+			return nil, nil, err
+		}
+		if b := whole[file.number]; b == nil || info.ModTime().After(b.written) {
+			whole[file.number] = &dates{c.known[file.name].Time, info.ModTime()}
 		}
 	}
 	return whole, damage, ctx.Err()

@@ -15,6 +15,7 @@ type Record struct {
 	Last    *Backup `json:"last,omitempty"` // the last good one, planned or not
 
 	// All that follows is about planned backups. A round is the attempts to make one of them.
+	Planned *Backup   `json:"planned,omitempty"` // the last good one
 	Round   time.Time `json:"round,omitzero"`    // when the last one began
 	Ordered bool      `json:"ordered,omitempty"` // somebody wants one now
 	Claim   *Claim    `json:"claim,omitempty"`   // the attempt under way
@@ -66,7 +67,9 @@ func (s *State) Begin(host string, now time.Time) Claim {
 }
 
 // Succeed ends the round.
-func (r *Record) Succeed(b Backup) { r.Last, r.Claim, r.Failed, r.Failure = &b, nil, 0, nil }
+func (r *Record) Succeed(b Backup) {
+	r.Last, r.Planned, r.Claim, r.Failed, r.Failure = &b, &b, nil, 0, nil
+}
 
 // Stop ends the round without a backup, as somebody has ordered.
 func (r *Record) Stop() { r.Claim, r.Failed, r.Ordered = nil, 0, false }

@@ -26,6 +26,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, links(f.Hosts)...)
 	all = append(all, tokens(f.Users, f.Now)...)
 	all = append(all, objectives(f.Coverage)...)
+	all = append(all, sites(f.Sites)...)
 	explain := newExplainer(all, f.Hosts)
 	for i := range all {
 		all[i].Because = explain.alarm(&all[i])

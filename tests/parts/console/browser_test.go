@@ -66,6 +66,7 @@ var shown = []struct {
 	{"console", "/guests/ehr-web/console", night},
 	{"console-installer", "/guests/pacs/console", func() *invented.Site { return night().WithInstaller("pacs") }},
 	{"receivers", "/receivers", night},
+	{"sites", "/sites", night},
 	{"receiver-mail", "/receivers/night", night},
 	{"receiver-webhook", "/new-receiver/webhook", night},
 	{"create", "/create", night},

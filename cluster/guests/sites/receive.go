@@ -1,0 +1,358 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/base/names"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+const (
+	// turnTime is how long a request waits for what is being done with its site's files, before it is told to ask again.
+	turnTime   = 5 * time.Second
+	sweepEvery = 10 * time.Minute
+)
+
+// Answer is the receiver's to a parcel that is offered, or to bytes of it.
+type Answer struct {
+	Busy bool `json:"busy,omitempty"` // offer it again
+	// Has and Have are those of a backups.Delivery, and Newest is the moment of the guest's newest whole copy.
+	Has    int       `json:"has,omitempty"`
+	Have   []int64   `json:"have,omitempty"`
+	Newest time.Time `json:"newest,omitzero"`
+	// Refused says why not. With Damaged it is of no use to send that backup again.
+	Refused   string `json:"refused,omitempty"`
+	Damaged   bool   `json:"damaged,omitempty"`
+	TakenOver bool   `json:"taken_over,omitempty"`
+}
+
+// depot is where this host keeps the copies of a site. Whoever has the turn may use its files, and the fields below that.
+type depot struct {
+	heard time.Time // when the site last showed its token; guarded by Sites.mu
+
+	turn     chan struct{}
+	used     int64                        // bytes
+	swept    time.Time                    //
+	expected map[string]*backups.Delivery // by guest
+	failed   map[string]error             // what an inspection has found, until the sender has heard it
+}
+
+func (s *Sites) depot(name string) *depot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.depots[name] == nil {
+		s.depots[name] = &depot{turn: make(chan struct{}, 1), expected: map[string]*backups.Delivery{}, failed: map[string]error{}}
+	}
+	return s.depots[name]
+}
+
+func (d *depot) enter(ctx context.Context) bool {
+	select {
+	case d.turn <- struct{}{}:
+		return true
+	case <-ctx.Done():
+	case <-time.After(turnTime):
+	}
+	return false
+}
+
+func (d *depot) leave() { <-d.turn }
+
+// Depositor is the site that a token belongs to, if this host takes its copies.
+func (s *Sites) Depositor(token string) (*site.Site, bool) {
+	c, err := parseCredential(token)
+	if err != nil {
+		return nil, false
+	}
+	t, err := s.Find(c.site)
+	if err != nil || t.From == nil || t.From.Host != s.p.Config.Name || !matches(token, t.Secret) {
+		return nil, false
+	}
+	d := s.depot(t.Name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d.heard = time.Now()
+	return &t, true
+}
+
+// directory has a directory for each guest of a site. Only Accept makes it: where a file server is not mounted it is missing.
+func directory(t *site.Site) string { return filepath.Join(t.From.Directory, t.Name) }
+
+func (s *Sites) makeDirectory(t *site.Site) error {
+	dir, err := s.p.Config.DumpTargets().OpenDir(t.From.Directory)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Close(), durable.MkdirAll(directory(t), 0o700))
+}
+
+// inDirectory does something with a site's directory, and the guests that have one of their own there.
+func (s *Sites) inDirectory(t *site.Site, do func(dir *os.Root, guests []string) error) error {
+	dir, err := s.p.Config.DumpTargets().OpenDir(directory(t))
+	if err != nil {
+		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
+	}
+	defer dir.Close()
+	entries, err := fs.ReadDir(dir.FS(), ".")
+	if err != nil {
+		return err
+	}
+	var guests []string
+	for _, e := range entries {
+		if e.IsDir() && names.Guest(e.Name()) == nil {
+			guests = append(guests, e.Name())
+		}
+	}
+	return do(dir, guests)
+}
+
+// inFolders does something with the copies of a guest, whose name was checked.
+func (s *Sites) inFolders(t *site.Site, guest string, do func(backups.Folders) error) error {
+	dir, err := s.p.Config.DumpTargets().OpenDir(filepath.Join(directory(t), guest))
+	if err != nil {
+		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
+	}
+	defer dir.Close()
+	return do(backups.Folders{Dir: dir, Owner: backups.Owner{Cluster: "site " + t.Name, Guest: guest}})
+}
+
+// refused is the answer to what has failed.
+func refused(err error) Answer {
+	if err == nil {
+		return Answer{}
+	}
+	return Answer{Refused: plain.Short(err.Error(), errorMax), Damaged: errors.Is(err, backups.ErrDamaged)}
+}
+
+// Greet says whether a site may deposit copies.
+func Greet(t *site.Site) Answer {
+	if t.TakenOver.IsZero() {
+		return Answer{}
+	}
+	return Answer{TakenOver: true, Refused: "it has taken over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and takes no more copies"}
+}
+
+// Offer answers how much of a parcel is here. Once all is, it is inspected, and the answer to a later offer says what has come of that.
+func (s *Sites) Offer(ctx context.Context, t *site.Site, p backups.Parcel) Answer {
+	if a := Greet(t); a.Refused != "" {
+		return a
+	}
+	if err := p.Check(); err != nil {
+		return refused(err)
+	}
+	d := s.depot(t.Name)
+	if !d.enter(ctx) {
+		return Answer{Busy: true}
+	}
+	next, err := s.expect(ctx, t, d, p)
+	if err == nil && p.Number == next.Has+1 && next.Missing() == 0 {
+		// It goes on if the line breaks, and may take hours.
+		if !s.p.Tasks.Begin(func() { defer d.leave(); s.admit(s.p.Tasks.Context(), t, d, next) }) {
+			d.leave()
+		}
+		return Answer{Busy: true}
+	}
+	defer d.leave()
+	if err == nil && p.Number <= next.Has { // the cluster may not have heard of it yet
+		err = s.publish(ctx, t, p.Guest)
+	}
+	if err != nil {
+		s.turnDown(ctx, t, p.Guest, err)
+		return refused(err)
+	}
+	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time}
+}
+
+// turnDown has people at this site see why a copy does not arrive.
+func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why error) {
+	text := plain.Short(why.Error(), errorMax)
+	if known := s.recorded(t); ctx.Err() != nil || len(known) >= site.MaxGuests && !slices.Contains(known, guest) {
+		return
+	}
+	err := s.update(ctx, t, guest, func(r *site.Record) {
+		if r.Error == "" { // the first reason stands: a sender does not fill the logs with others
+			r.Error = text
+			s.note(t, guest, "refused", map[string]any{"error": text})
+		}
+	})
+	if err != nil {
+		s.p.Log.Info("the cluster has not heard of a copy that was refused", zap.Error(err))
+	}
+}
+
+// expect prepares for the bytes of a parcel.
+func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Parcel) (next *backups.Delivery, err error) {
+	delete(d.expected, p.Guest)
+	if err := d.failed[p.Guest]; err != nil {
+		delete(d.failed, p.Guest)
+		return nil, err
+	}
+	err = s.inDirectory(t, func(dir *os.Root, guests []string) error {
+		if len(guests) >= site.MaxGuests && !slices.Contains(guests, p.Guest) {
+			return fmt.Errorf("%d guests of the site have copies here, which is the most", len(guests))
+		}
+		if err := durable.MkdirAll(filepath.Join(directory(t), p.Guest), 0o700); err != nil {
+			return err
+		}
+		if err := s.inFolders(t, p.Guest, func(f backups.Folders) (err error) { next, err = f.Expect(ctx, p); return err }); err != nil {
+			return err
+		}
+		d.used, err = usage(dir)
+		return err
+	})
+	if err == nil && next.Missing() > 0 {
+		if err = d.takes(t, next.Missing()); err == nil {
+			d.expected[p.Guest] = next
+		}
+	}
+	return next, err
+}
+
+// usage is the size of all files in a directory.
+func usage(dir *os.Root) (bytes int64, err error) {
+	err = fs.WalkDir(dir.FS(), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		info, err := dir.Lstat(name)
+		if err == nil {
+			bytes += info.Size()
+		}
+		return err
+	})
+	return bytes, err
+}
+
+// takes says why so many more bytes are too much.
+func (d *depot) takes(t *site.Site, bytes int64) error {
+	if bytes > t.From.QuotaBytes-d.used {
+		return fmt.Errorf("the site's copies take %s of its quota of %s, and %s more are needed: raise the quota on %s, or keep copies for less long",
+			hosting.Size(uint64(d.used)), hosting.Size(uint64(t.From.QuotaBytes)), hosting.Size(uint64(bytes)), t.From.Host)
+	}
+	room, err := restores.RoomIn(directory(t))
+	if err != nil {
+		return err
+	}
+	return room.Takes(uint64(bytes))
+}
+
+// Put takes the next bytes of an image that was offered.
+func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int64, data []byte) Answer {
+	if a := Greet(t); a.Refused != "" {
+		return a
+	}
+	d := s.depot(t.Name)
+	if !d.enter(ctx) {
+		return Answer{Busy: true}
+	}
+	defer d.leave()
+	next := d.expected[guest]
+	if next == nil { // as after a restart of this daemon
+		return Answer{Busy: true}
+	}
+	err := d.takes(t, int64(len(data)))
+	if err == nil {
+		err = s.inFolders(t, guest, func(f backups.Folders) error { return f.Append(next, sum, at, data) })
+	}
+	if err != nil {
+		delete(d.expected, guest) // the next offer looks at the files again
+		return refused(err)
+	}
+	d.used += int64(len(data))
+	return Answer{}
+}
+
+// admit inspects a delivery, and has it count.
+func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backups.Delivery) {
+	_, err := tasks.UnlessHung(ctx, func() (any, error) {
+		return nil, s.inFolders(t, next.Guest, func(f backups.Folders) error {
+			if err := f.Inspect(ctx, next); err != nil || !s.stands(t) { // the next offer hears why not
+				return err
+			}
+			if err := f.Admit(ctx, next); err != nil {
+				return err
+			}
+			s.note(t, next.Guest, "arrived", map[string]any{"number": next.Number})
+			return s.update(ctx, t, next.Guest, func(r *site.Record) { r.Error = "" })
+		})
+	})
+	if err != nil {
+		d.failed[next.Guest] = err
+	}
+}
+
+// publish has all members know a guest's newest copy, and deletes those that are not kept any longer.
+func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
+	return s.inFolders(t, guest, func(f backups.Folders) error {
+		held, err := f.Held(ctx)
+		if err != nil {
+			return err
+		}
+		var newest time.Time
+		arrivals := make([]site.Arrival, len(held))
+		for i, h := range held {
+			arrivals[i], newest = site.Arrival{Series: h.Folder, At: h.Arrived}, h.Time
+		}
+		if err := s.update(ctx, t, guest, func(r *site.Record) { r.Time = newest }); err != nil {
+			return fmt.Errorf("tell the cluster of the copy: %w", err)
+		}
+		for _, old := range site.Expired(arrivals, time.Duration(t.From.KeepSeconds)*time.Second, time.Now()) {
+			if t.Secret == "" || !t.TakenOver.IsZero() || !s.stands(t) { // somebody may need to go back
+				break
+			}
+			detail := map[string]any{"site": t.Name, "outcome": "deleting", "path": filepath.Join(directory(t), guest, old)}
+			err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail})
+			if err == nil {
+				err = f.Remove(old)
+			}
+			if err != nil { // which is no reason to refuse new ones
+				s.note(t, guest, "undeleted", map[string]any{"error": err.Error()})
+			}
+		}
+		return nil
+	})
+}
+
+// sweep has the records of a site say what is on the disk, also where nothing arrives.
+func (s *Sites) sweep(ctx context.Context, t *site.Site) {
+	d := s.depot(t.Name)
+	if t.From.Host != s.p.Config.Name || !d.enter(ctx) {
+		return
+	}
+	defer d.leave()
+	if time.Since(d.swept) < sweepEvery {
+		return
+	}
+	d.swept = time.Now()
+	err := s.inDirectory(t, func(_ *os.Root, guests []string) (err error) {
+		for _, guest := range guests {
+			err = cmp.Or(err, s.publish(ctx, t, guest))
+		}
+		for _, guest := range s.recorded(t) {
+			if !slices.Contains(guests, guest) {
+				err = cmp.Or(err, s.forget(ctx, t, guest))
+			}
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		s.note(t, "", "failed", map[string]any{"error": err.Error()})
+	}
+}

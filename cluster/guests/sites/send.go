@@ -1,0 +1,291 @@
+package sites
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+const (
+	// ChunkMax is the most that one request carries.
+	ChunkMax = 1 << 20
+	// chunksPerSecond is in how many requests the bytes of a second leave under a rate, so that others get their turn on the line.
+	chunksPerSecond = 8
+	// requestGap keeps a sender below what the API lets an address ask.
+	requestGap  = 25 * time.Millisecond
+	requestTime = 2 * time.Minute
+	answerMax   = 16 << 10
+	// After a failure a guest waits for pauseMin, then twice as long each time, up to pauseMax.
+	pauseMin, pauseMax = time.Second, time.Minute
+	tellEvery          = 10 * time.Second
+)
+
+var (
+	errGone    = errors.New("it can't be read")
+	errNotMine = errors.New("it is not this host's to send any more")
+)
+
+// turnedDown is an Answer that refuses.
+type turnedDown struct{ Answer }
+
+func (e turnedDown) Error() string { return "the other site refuses: " + e.Refused }
+
+// line is this host's way to a site. One goroutine uses it.
+type line struct {
+	*Sites
+	to    *site.Site
+	http  *http.Client
+	free  time.Time // when the next request may leave
+	waits map[string]wait
+}
+
+type wait struct {
+	until time.Time
+	pause time.Duration
+}
+
+func newLine(s *Sites, t *site.Site) *line {
+	c, _ := parseCredential(t.Secret) // nobody passes for the receiver of one that can't be read
+	return &line{Sites: s, to: t, waits: map[string]wait{}, http: &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: askTime, IdleConnTimeout: askTime},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Timeout:       requestTime,
+	}}
+}
+
+// ask sends one request, when the rate allows it.
+func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
+	if !throttle.Sleep(ctx, time.Until(l.free)) {
+		return a, ctx.Err()
+	}
+	gap := requestGap
+	if rate := l.rate(); rate > 0 {
+		gap = max(gap, time.Duration(len(body))*time.Second/time.Duration(rate))
+	}
+	l.free = time.Now().Add(gap)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.to.To.Address+"/api/v1/deposit/"+path, bytes.NewReader(body))
+	if err != nil {
+		return a, err
+	}
+	r.Header.Set("Authorization", "Bearer "+l.to.Secret)
+	answer, err := l.http.Do(r)
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		err = u.Err
+	}
+	if err != nil {
+		return a, fmt.Errorf("%s does not reach the other site at %s: %w", l.p.Config.Name, l.to.To.Address, err)
+	}
+	defer answer.Body.Close()
+	var said struct {
+		Answer
+		Message string `json:"message"` // of an error of the API
+	}
+	text, err := io.ReadAll(io.LimitReader(answer.Body, answerMax))
+	switch err = cmp.Or(err, json.Unmarshal(text, &said)); {
+	case answer.StatusCode != http.StatusOK:
+		return a, turnedDown{Answer{Refused: cmp.Or(said.Message, answer.Status)}}
+	case err != nil:
+		return a, fmt.Errorf("read the answer of the other site: %w", err)
+	case said.Refused != "":
+		return a, turnedDown{said.Answer}
+	}
+	return said.Answer, nil
+}
+
+// greet asks whether the site takes copies.
+func (l *line) greet(ctx context.Context) error {
+	defer l.http.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	_, err := l.ask(ctx, "greet", nil)
+	return err
+}
+
+// rate is this host's share of the site's; 0: there is no limit.
+func (l *line) rate() int64 {
+	if l.to.To.RateBytes == 0 {
+		return 0
+	}
+	hosts := map[string]bool{l.p.Config.Name: true}
+	for _, guest := range l.recorded(l.to) {
+		if b := l.record(l.to, guest).Sending; b != nil {
+			hosts[cmp.Or(l.sender(guest, b), l.p.Config.Name)] = true
+		}
+	}
+	return l.to.To.RateBytes / int64(len(hosts))
+}
+
+// sender is the host that sends a guest's backup; "": none.
+func (l *line) sender(guest string, b *backupplan.Backup) string {
+	a, exists := l.p.Node.Guest(guest)
+	if !exists {
+		return ""
+	}
+	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive })
+}
+
+// round sends what is this host's to send, one guest after the other.
+func (l *line) round(ctx context.Context) {
+	for _, guest := range l.guests(l.to) {
+		a, exists := l.p.Node.Guest(guest)
+		if !exists || time.Now().Before(l.waits[guest].until) {
+			continue
+		}
+		r := l.record(l.to, guest)
+		b := r.Next(l.p.Backups.State(&a).Planned)
+		if b == nil || l.sender(guest, b) != l.p.Config.Name {
+			continue
+		}
+		err := l.send(ctx, guest, b)
+		if ctx.Err() != nil || errors.Is(err, errNotMine) {
+			return
+		}
+		if err == nil {
+			delete(l.waits, guest)
+			continue
+		}
+		pause := min(max(2*l.waits[guest].pause, pauseMin), pauseMax)
+		l.waits[guest] = wait{time.Now().Add(pause), pause}
+		l.fail(ctx, guest, b, err)
+	}
+}
+
+// fail tells the cluster why a backup has not arrived.
+func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
+	var refusal turnedDown
+	errors.As(why, &refusal)
+	err := l.update(ctx, l.to, guest, func(r *site.Record) {
+		text := plain.Short(why.Error(), errorMax)
+		if r.Error == "" || refusal.TakenOver && !r.TakenOver {
+			l.note(l.to, guest, "failed", map[string]any{"error": text})
+		}
+		r.Error, r.TakenOver = text, r.TakenOver || refusal.TakenOver
+		if refusal.Damaged {
+			r.Done = b.At
+		}
+		if refusal.Damaged || errors.Is(why, errGone) { // the plan's next backup takes its place
+			r.Sending, r.Bytes, r.OfBytes = nil, 0, 0
+		}
+	})
+	if err != nil {
+		l.p.Log.Info("the cluster has not heard that a copy has failed", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
+	}
+}
+
+// send brings a backup to the site, after those of its series that the site lacks.
+func (l *line) send(ctx context.Context, guest string, b *backupplan.Backup) error {
+	gone := func(err error) error {
+		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.p.Config.Name, errGone, err)
+	}
+	dir, err := l.p.Config.DumpTargets().OpenDir(b.Directory)
+	if err != nil {
+		return gone(err)
+	}
+	defer dir.Close()
+	for number := b.Number; ; {
+		if !l.mine(guest, b) {
+			return errNotMine
+		}
+		p, err := backups.Pack(dir, guest, number)
+		if err != nil {
+			return gone(err)
+		}
+		offer, err := json.Marshal(p)
+		if err != nil {
+			return err
+		}
+		a, err := l.ask(ctx, "offer", offer)
+		switch {
+		case err != nil || a.Busy:
+		case a.Has >= number:
+			if err = l.arrived(ctx, guest, b, number, a.Newest); err == nil && number == b.Number {
+				return nil
+			}
+			number = min(a.Has, b.Number-1) + 1
+		case a.Has >= 0 && a.Has < number-1:
+			number = a.Has + 1
+		default:
+			err = l.upload(ctx, dir, b, p, a.Have)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (l *line) mine(guest string, b *backupplan.Backup) bool {
+	return l.stands(l.to) && l.sender(guest, b) == l.p.Config.Name
+}
+
+// arrived tells the cluster of a whole copy, which is b or one before it.
+func (l *line) arrived(ctx context.Context, guest string, b *backupplan.Backup, number int, newest time.Time) error {
+	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
+	return l.update(ctx, l.to, guest, func(r *site.Record) {
+		if *r = (site.Record{Since: r.Since, Time: newest, Sending: b}); number == b.Number {
+			r.Sending, r.Done = nil, b.At
+		}
+	})
+}
+
+// upload sends what the site lacks of a parcel, until it has all or wants to be asked again.
+func (l *line) upload(ctx context.Context, dir *os.Root, b *backupplan.Backup, p backups.Parcel, have []int64) error {
+	var done, all int64
+	for k, i := range p.Images {
+		if len(have) != len(p.Images) || have[k] < 0 || have[k] > i.Bytes {
+			return errors.New("the other site asks for what the backup does not have")
+		}
+		done, all = done+have[k], all+i.Bytes
+	}
+	chunk := make([]byte, min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax))
+	var told time.Time
+	for k, i := range p.Images {
+		for at := have[k]; at < i.Bytes; {
+			if !l.mine(p.Guest, b) {
+				return errNotMine
+			}
+			data := chunk[:min(int64(len(chunk)), i.Bytes-at)]
+			if err := readAt(dir, p.File(i), data, at); err != nil {
+				return fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
+			}
+			if a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data); err != nil || a.Busy {
+				return err
+			}
+			at, done = at+int64(len(data)), done+int64(len(data))
+			if time.Since(told) > tellEvery {
+				// Without a majority nobody sees how far it is, and it goes on all the same.
+				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
+				told = time.Now()
+			}
+		}
+	}
+	return nil
+}
+
+// readAt keeps no file open while the line is waited for: a series that its plan deletes frees its room at once, and on NFS leaves no folder behind.
+func readAt(dir *os.Root, name string, data []byte, at int64) error {
+	f, err := dir.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = f.ReadAt(data, at)
+	return err
+}

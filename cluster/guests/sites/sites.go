@@ -1,0 +1,331 @@
+// Package sites sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), and has guests restored from them
+// (takeover.go). Package site decides.
+//
+// Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
+// that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
+package sites
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+const (
+	lookEvery = 500 * time.Millisecond
+	// askTime limits the wait for the cluster, and for what is asked while somebody waits for the answer to an order.
+	askTime = 20 * time.Second
+	// level is that of the first version that knows sites.
+	level    = 3
+	errorMax = 1000
+)
+
+// Parts are what Sites get from their daemon.
+type Parts struct {
+	Config    *config.Config
+	Identity  *pki.Identity
+	Log       *zap.Logger
+	Tasks     *tasks.Group
+	Node      *consensus.Node
+	Gossip    *gossip.List
+	Backups   *backupjobs.Jobs
+	DiskJobs  *restores.Desk
+	Operators *operators.Log
+	Records   *records.Recorder
+	Events    *audit.Log // for what has to be logged before it is done
+}
+
+// Sites are the other sites of a member.
+type Sites struct {
+	p Parts
+
+	mu        sync.Mutex
+	tended    map[string]bool // sites for which a task runs
+	depots    map[string]*depot
+	takeovers map[string][]site.Taken
+}
+
+// New makes Sites.
+func New(p Parts) *Sites {
+	return &Sites{p: p, tended: map[string]bool{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
+}
+
+func refuse(format string, a ...any) error {
+	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, a...))
+}
+
+func (s *Sites) all() (all []site.Site) {
+	for _, d := range s.p.Node.Documents(site.Kind) {
+		if t, is := site.Of(d); is {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// Find finds a site.
+func (s *Sites) Find(name string) (site.Site, error) {
+	t, is := site.Of(s.p.Node.Document(site.Kind, name))
+	if !is {
+		return t, refuse("there is no site %s: `pollux site list` shows them", plain.Shell(name))
+	}
+	return t, nil
+}
+
+// stands says that nobody has changed or removed a site.
+func (s *Sites) stands(t *site.Site) bool {
+	now, err := s.Find(t.Name)
+	return err == nil && reflect.DeepEqual(&now, t)
+}
+
+// Status is that of all sites.
+func (s *Sites) Status(now time.Time) []site.Status {
+	all := []site.Status{}
+	for _, t := range s.all() {
+		records := map[string]site.Record{}
+		for _, guest := range s.guests(&t) {
+			records[guest] = s.record(&t, guest)
+		}
+		st := t.Status(records, now)
+		if !t.TakenOver.IsZero() {
+			s.mu.Lock()
+			st.Takeover = slices.Clone(s.takeovers[t.Name])
+			s.mu.Unlock()
+		}
+		all = append(all, st)
+	}
+	return all
+}
+
+// guests are those that are sent to a site, or have come from it.
+func (s *Sites) guests(t *site.Site) (names []string) {
+	if t.From != nil {
+		return s.recorded(t)
+	}
+	if len(t.To.Guests) > 0 {
+		return t.To.Guests
+	}
+	for a := range s.p.Node.EachGuest() {
+		names = append(names, a.Guest)
+	}
+	return slices.DeleteFunc(names, func(guest string) bool {
+		a, exists := s.p.Node.Guest(guest)
+		return !exists || s.p.Backups.State(&a).Plan == nil
+	})
+}
+
+// recorded are the guests that have a record at a site.
+func (s *Sites) recorded(t *site.Site) (names []string) {
+	for _, d := range s.p.Node.Documents(site.RecordKind) {
+		if guest, is := strings.CutPrefix(d.Name, t.RecordName("")); is {
+			names = append(names, guest)
+		}
+	}
+	return names
+}
+
+func (s *Sites) record(t *site.Site, guest string) site.Record {
+	return t.Record(s.p.Node.Document(site.RecordKind, t.RecordName(guest)))
+}
+
+// update changes the record of a guest, unless its site was changed meanwhile.
+func (s *Sites) update(ctx context.Context, t *site.Site, guest string, change func(*site.Record)) error {
+	d := s.p.Node.Document(site.RecordKind, t.RecordName(guest))
+	r := t.Record(d)
+	before := r
+	if change(&r); reflect.DeepEqual(before, r) || !s.stands(t) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	return s.p.Node.Post(ctx, d, r, "")
+}
+
+func (s *Sites) forget(ctx context.Context, t *site.Site, guest string) error {
+	return s.p.Node.Post(ctx, s.p.Node.Document(site.RecordKind, t.RecordName(guest)), nil, "")
+}
+
+// note tells the event log what has come of a copy.
+func (s *Sites) note(t *site.Site, guest, outcome string, detail map[string]any) {
+	detail["site"], detail["outcome"] = t.Name, outcome
+	s.p.Records.Note(audit.SiteCopy, guest, 0, detail)
+}
+
+// Run has a host send and tend copies, until ctx ends. Each site has a task of its own: a dead line or a file server that hangs holds up no other.
+func (s *Sites) Run(ctx context.Context) {
+	for throttle.Sleep(ctx, lookEvery) {
+		for _, t := range s.all() {
+			s.mu.Lock()
+			idle := !s.tended[t.Name]
+			s.tended[t.Name] = true
+			s.mu.Unlock()
+			if idle {
+				s.p.Tasks.Begin(func() { _, _ = tasks.UnlessHung(ctx, func() (any, error) { s.tend(ctx, &t); return nil, nil }) })
+			}
+		}
+	}
+}
+
+// tend works for a site until somebody changes it.
+func (s *Sites) tend(ctx context.Context, t *site.Site) {
+	work := func() { s.sweep(ctx, t) }
+	if t.To != nil {
+		l := newLine(s, t)
+		defer l.http.CloseIdleConnections()
+		work = func() { l.round(ctx) }
+	}
+	for s.stands(t) && throttle.Sleep(ctx, lookEvery) {
+		if s.p.Node.Current() {
+			work()
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.tended, t.Name)
+}
+
+// change records an order about a site and carries it out. to nil removes the site.
+func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator, what string, detail map[string]any) error {
+	old := s.p.Node.Document(site.Kind, name)
+	detail["site"] = name
+	if err := s.p.Operators.Record(ctx, operator, "", what, detail); err != nil {
+		return err
+	}
+	if to == nil {
+		return s.p.Node.Post(ctx, old, nil, operators.Name(operator))
+	}
+	return s.p.Node.Post(ctx, old, to, operators.Name(operator))
+}
+
+// replaced is the site that new settings take the place of; zero: none.
+func (s *Sites) replaced(set site.Settings) (site.Site, error) {
+	if is, behind := s.p.Node.Level(); is < level { // until level 3
+		return site.Site{}, refuse("not all members know sites yet: upgrade %s first", strings.Join(behind, ", "))
+	}
+	old, err := s.Find(set.Name)
+	switch {
+	case err != nil && len(s.all()) >= site.MaxSites:
+		return old, refuse("there are %d sites already, which is the most", site.MaxSites)
+	case err == nil && (old.To == nil) != (set.To == nil):
+		return old, refuse("copies go the other way with the site %s: give this direction a name of its own", set.Name)
+	}
+	return old, nil
+}
+
+// Accept has this host take the copies of a site, and returns the site's token. An earlier one ends, and so does the refusal after a takeover.
+func (s *Sites) Accept(ctx context.Context, set site.Settings, operator string) (token string, err error) {
+	old, err := s.replaced(set)
+	if err != nil {
+		return "", err
+	}
+	switch set.From.Host = s.p.Config.Name; {
+	case s.p.Identity.Role() != pki.RoleHost:
+		return "", refuse("a witness takes no copies: give this order on the host that is to keep them")
+	case s.p.Config.APIAddress == "":
+		return "", refuse("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
+	case old.From != nil && (old.From.Host != set.From.Host || old.From.Directory != set.From.Directory):
+		return "", refuse("the copies of %s are in %s on %s: give the order there and with that directory, or remove the site first", old.Name, plain.Shell(old.From.Directory), old.From.Host)
+	case s.takesOver(set.Name):
+		return "", refuse("the guests of %s are being taken over", set.Name)
+	}
+	t := site.Site{Settings: set, Since: time.Now().UTC()}
+	if old.From != nil {
+		t.Since = old.Since
+	}
+	look, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
+		return "", refuse("%s can't keep copies in %s: %w", set.From.Host, plain.Shell(set.From.Directory), err)
+	}
+	token = credential{s.p.Identity.CAFingerprint(), set.From.Host, set.Name, rand.Text()}.text()
+	t.Secret = hash(token)
+	if err := s.change(ctx, t.Name, &t, operator, "accept-site", map[string]any{"settings": set}); err != nil {
+		return "", err
+	}
+	return token, nil
+}
+
+// Send has the backups of plans sent to a site, which is asked now, while somebody is there to hear the answer. Without a token it keeps the one
+// that it has.
+func (s *Sites) Send(ctx context.Context, set site.Settings, token, operator string) error {
+	old, err := s.replaced(set)
+	if err != nil {
+		return err
+	}
+	if token == "" {
+		token = old.Secret
+	}
+	c, err := parseCredential(token)
+	if err != nil {
+		return refuse("%w", err)
+	}
+	if c.cluster == s.p.Identity.CAFingerprint() {
+		return refuse("the token is of this very cluster: give this order at the site that runs the guests")
+	}
+	for _, guest := range set.To.Guests {
+		a, err := s.p.Node.Find(guest)
+		if err != nil {
+			return err
+		}
+		if err := s.p.Backups.HasPlan(&a); err != nil {
+			return fmt.Errorf("%s: %w", guest, err)
+		}
+	}
+	t := site.Site{Settings: set, Since: time.Now().UTC(), Secret: c.text()}
+	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
+		t.Since = old.Since
+	}
+	if err := newLine(s, &t).greet(ctx); err != nil {
+		return refuse("%w", err)
+	}
+	return s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": set})
+}
+
+// Revoke ends the token of a site. Its copies stay, and can be taken over.
+func (s *Sites) Revoke(ctx context.Context, name, operator string) error {
+	t, err := s.Find(name)
+	if err != nil {
+		return err
+	}
+	if t.From == nil {
+		return refuse("copies are sent to %s, and it is that site which revokes its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
+	}
+	t.Secret = ""
+	return s.change(ctx, name, &t, operator, "revoke-site", map[string]any{})
+}
+
+// Remove forgets a site. No file is deleted.
+func (s *Sites) Remove(ctx context.Context, name, operator string) error {
+	t, err := s.Find(name)
+	if err == nil {
+		err = s.change(ctx, name, nil, operator, "remove-site", map[string]any{})
+	}
+	for _, guest := range s.recorded(&t) {
+		if err == nil {
+			err = s.forget(ctx, &t, guest)
+		}
+	}
+	return err
+}

@@ -1,0 +1,161 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+const jobEvery = 100 * time.Millisecond
+
+// Step is a guest that is to be taken over. With an Error it is left out.
+type Step struct {
+	site.Taken
+	From restores.Origin
+	// Job is the ID of the restore on this host that Begin orders.
+	Job   string
+	Begin func(context.Context) error
+}
+
+// Steps finds the newest copy of each guest of a site, among those that had arrived before a time; zero: among all. only names guests; empty: all.
+// heard is when the site has last shown its token to this daemon.
+func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before time.Time) (steps []Step, heard time.Time, err error) {
+	switch {
+	case t.From == nil:
+		return nil, heard, refuse("copies are sent to %s: give this order there", t.Name)
+	case t.From.Host != s.p.Config.Name:
+		return nil, heard, refuse("the copies are on %s: give this order there", t.From.Host)
+	}
+	steps, err = tasks.UnlessHung(ctx, func() (steps []Step, err error) {
+		err = s.inDirectory(t, func(_ *os.Root, guests []string) error {
+			for _, guest := range only {
+				if !slices.Contains(guests, guest) {
+					return errors.New("there is no copy of a guest " + plain.Shell(guest))
+				}
+			}
+			for _, guest := range guests {
+				if len(only) == 0 || slices.Contains(only, guest) {
+					steps = append(steps, s.step(ctx, t, guest, before))
+				}
+			}
+			return nil
+		})
+		return steps, err
+	})
+	if err != nil {
+		return nil, heard, refuse("%w", err)
+	}
+	d := s.depot(t.Name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return steps, d.heard, nil
+}
+
+func (s *Sites) step(ctx context.Context, t *site.Site, guest string, before time.Time) Step {
+	step := Step{Taken: site.Taken{Guest: guest}}
+	err := s.inFolders(t, guest, func(f backups.Folders) error {
+		held, err := f.Held(ctx)
+		if err != nil {
+			return err
+		}
+		for _, h := range slices.Backward(held) {
+			if before.IsZero() || h.Arrived.Before(before) {
+				step.Time, step.From = h.Time, restores.Origin{Guest: guest, Directory: filepath.Join(directory(t), guest, h.Folder), Backup: h.Number}
+				return nil
+			}
+		}
+		if len(held) > 0 {
+			return errors.New("no whole copy had arrived by then")
+		}
+		return errors.New("no whole copy has arrived")
+	})
+	if err != nil {
+		step.Error = err.Error()
+	}
+	return step
+}
+
+// takesOver says whether restores of a takeover are under way.
+func (s *Sites) takesOver(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.takeovers[name], site.Taken.Waits)
+}
+
+// TakeOver records the operator's word that a site is off, refuses its copies from then on, and has its guests restored one after the other. It does
+// not wait for that. What a daemon leaves undone is done by the same order once more.
+func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operator string) error {
+	all, lost := make([]site.Taken, len(steps)), map[string]time.Time{}
+	for i, step := range steps {
+		if all[i] = step.Taken; step.Error == "" {
+			lost[step.Guest] = step.Time
+		}
+	}
+	s.mu.Lock()
+	busy := slices.ContainsFunc(s.takeovers[t.Name], site.Taken.Waits)
+	if !busy {
+		s.takeovers[t.Name] = all
+	}
+	s.mu.Unlock()
+	if busy {
+		return refuse("the guests of %s are being taken over already", t.Name)
+	}
+	t, err := s.Find(t.Name) // its token may have been revoked while the copies were looked at
+	if err == nil {
+		if t.TakenOver.IsZero() {
+			t.TakenOver = time.Now().UTC()
+		}
+		err = s.change(ctx, t.Name, &t, operator, "take-over-site", map[string]any{"confirmed": "the site is off", "lost_since": lost})
+	}
+	if err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.takeovers, t.Name)
+		return err
+	}
+	s.p.Tasks.Begin(func() {
+		for i, step := range steps {
+			if step.Error != "" {
+				continue
+			}
+			why := s.restore(s.p.Tasks.Context(), step)
+			if why == "" {
+				s.note(&t, step.Guest, "taken-over", map[string]any{"lost_since": step.Time})
+			} else {
+				s.note(&t, step.Guest, "not-taken-over", map[string]any{"error": why})
+			}
+			s.mu.Lock()
+			all[i].Done, all[i].Error = why == "", why
+			s.mu.Unlock()
+		}
+	})
+	return nil
+}
+
+// restore orders a restore and waits for its end. It says why it has failed.
+func (s *Sites) restore(ctx context.Context, step Step) (why string) {
+	if err := step.Begin(ctx); err != nil {
+		return err.Error()
+	}
+	for throttle.Sleep(ctx, jobEvery) {
+		jobs := s.p.DiskJobs.Jobs()
+		switch i := slices.IndexFunc(jobs, func(j hostinfo.DiskJob) bool { return j.ID == step.Job }); {
+		case i < 0:
+			return "another job of the guest has followed before the outcome of the restore was seen"
+		case jobs[i].Done:
+			return jobs[i].Error
+		}
+	}
+	return "the daemon has ended"
+}

@@ -1,0 +1,338 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/names"
+)
+
+// Backups travel to another site as they are, image by image. There they get into Folders, too, but only after they were checked: until then they lie
+// in the directory incoming, under their sums. An image that has its name is never written to or replaced.
+const (
+	incoming = "incoming"
+	// MaxImages bounds those of a Parcel, and MaxSeries the folders of a guest at another site.
+	MaxImages = 64
+	MaxSeries = 1000
+
+	seriesDigits = 16
+	diskNameMax  = 8
+)
+
+// Parcel names the images of one backup.
+type Parcel struct {
+	Guest  string  `json:"guest"`
+	Series string  `json:"series"` // the beginning of the sum of the series' first image
+	Number int     `json:"number"`
+	Images []Piece `json:"images"`
+}
+
+// Piece is an image of a Parcel.
+type Piece struct {
+	Disk  string `json:"disk"`
+	Bytes int64  `json:"bytes"` // of its file
+	Sum   string `json:"sum"`   // of its tables, which have the sums of its data
+}
+
+// File is the name of an image in its folder.
+func (p Parcel) File(i Piece) string { return imageName(p.Guest+"-"+i.Disk, p.Number) }
+
+func (i Piece) waiting() string { return incoming + "/" + i.Sum }
+
+func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
+
+// Pack describes a backup in a folder.
+func Pack(dir *os.Root, guest string, number int) (Parcel, error) {
+	p := Parcel{Guest: guest, Number: number}
+	first, err := pieces(dir, guest, 1)
+	if err != nil {
+		return p, err
+	}
+	p.Series = first[0].Sum[:seriesDigits]
+	p.Images, err = pieces(dir, guest, number)
+	return p, err
+}
+
+func pieces(dir *os.Root, guest string, number int) (all []Piece, err error) {
+	w, err := OpenWhole(dir, guest, number)
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	for _, disk := range slices.Sorted(maps.Keys(w.Disks)) {
+		i := w.Disks[disk].images[0]
+		info, err := i.file.Stat()
+		if err != nil {
+			return nil, cause(err)
+		}
+		all = append(all, Piece{disk, info.Size(), i.sum()})
+	}
+	return all, nil
+}
+
+var hexDigits = regexp.MustCompile(`^[0-9a-f]*$`)
+
+// Check says what is wrong with the form of a parcel. Its texts become parts of paths.
+func (p Parcel) Check() error {
+	switch {
+	case len(p.Series) != seriesDigits || !hexDigits.MatchString(p.Series):
+		return fmt.Errorf("a series is named by %d hexadecimal digits", seriesDigits)
+	case p.Number < 1 || p.Number > MaxChain:
+		return fmt.Errorf("the backups of a series have the numbers 1 to %d", MaxChain)
+	case len(p.Images) == 0 || len(p.Images) > MaxImages:
+		return fmt.Errorf("a backup has 1 to %d images", MaxImages)
+	}
+	for k, i := range p.Images {
+		switch {
+		case len(i.Disk) > diskNameMax || !diskName.MatchString(i.Disk):
+			return errors.New("a disk is called vars, or disk and a number")
+		case len(i.Sum) != 2*len(digest{}) || !hexDigits.MatchString(i.Sum):
+			return errors.New("the sum of an image is a SHA-256 in hexadecimal digits")
+		case i.Bytes < ClusterBytes || i.Bytes > 2*MaxBytes:
+			return fmt.Errorf("an image has %d KiB to %d TiB", ClusterBytes>>10, 2*MaxBytes>>40)
+		case slices.ContainsFunc(p.Images[:k], func(o Piece) bool { return o.Disk == i.Disk || o.Sum == i.Sum }):
+			return errors.New("the backup names an image twice")
+		}
+	}
+	return names.Guest(p.Guest)
+}
+
+// Held is a whole backup that has come from another site.
+type Held struct {
+	Folder string
+	Number int
+	// Arrived is by this machine's clock. Time is the moment that it holds, as the sender says, but never after Arrived.
+	Time, Arrived time.Time
+}
+
+// Held are all whole backups, the one of the latest moment last. It reads no data of disks.
+func (f Folders) Held(ctx context.Context) (all []Held, err error) {
+	folders, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range folders {
+		for number, b := range folder.whole {
+			all = append(all, Held{folder.Name, number, slices.MinFunc([]time.Time{b.made, b.written}, time.Time.Compare).UTC(), b.written.UTC()})
+		}
+	}
+	slices.SortFunc(all, func(a, b Held) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Folder, b.Folder), cmp.Compare(a.Number, b.Number))
+	})
+	return all, nil
+}
+
+// Delivery is a Parcel on its way into Folders.
+type Delivery struct {
+	Parcel
+	// Has is how many backups of its series are whole here. Have is how many bytes of each image are here; nil: those before it have to come first.
+	Has  int
+	Have []int64
+
+	folder string // "": the series has none yet
+}
+
+// Missing is how many bytes have yet to come.
+func (d *Delivery) Missing() (n int64) {
+	for k, have := range d.Have {
+		n += d.Images[k].Bytes - have
+	}
+	return n
+}
+
+// Expect finds out how much of a parcel is here. If it is the next one of its series, what has arrived of another one is thrown away.
+func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
+	folders, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d := &Delivery{Parcel: p}
+	if k := slices.IndexFunc(folders, func(o Folder) bool { return strings.HasSuffix(o.Name, "."+p.Series) }); k >= 0 {
+		for d.folder = folders[k].Name; folders[k].whole[d.Has+1] != nil; {
+			d.Has++
+		}
+	} else if len(folders) >= MaxSeries {
+		return nil, fmt.Errorf("%d series of the guest are here, which is the most: let its plan make longer ones", len(folders))
+	}
+	if p.Number > d.Has+1 {
+		return d, nil
+	}
+	for _, i := range p.Images {
+		have := i.Bytes
+		if named, err := f.named(d, i); err != nil {
+			return nil, err
+		} else if !named && p.Number <= d.Has {
+			return nil, errOther(p.File(i))
+		} else if !named {
+			have = 0
+			if info, err := f.Dir.Lstat(i.waiting()); err == nil {
+				have = min(info.Size(), i.Bytes)
+			}
+		}
+		d.Have = append(d.Have, have)
+	}
+	if p.Number <= d.Has {
+		return d, nil
+	}
+	return d, f.keepOnly(p.Images)
+}
+
+func errOther(file string) error {
+	return fmt.Errorf("%s does not fit the backup of that number that is here, and copies are never replaced: rename the plan's newest folder, so that it begins a new series", file)
+}
+
+// named says whether an image has its name already. Another one of that name is an error.
+func (f Folders) named(d *Delivery, p Piece) (bool, error) {
+	if d.folder == "" {
+		return false, nil
+	}
+	i, err := openImage(f.Dir, d.folder+"/"+d.File(p))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		defer i.file.Close()
+	}
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoBackup) || err == nil && i.sum() != p.Sum {
+		return false, errOther(d.File(p))
+	}
+	return err == nil, err
+}
+
+// keepOnly removes all other images that have not got their names.
+func (f Folders) keepOnly(images []Piece) error {
+	if err := f.Dir.MkdirAll(incoming, 0o700); err != nil {
+		return cause(err)
+	}
+	all, err := fs.ReadDir(f.Dir.FS(), incoming)
+	for _, e := range all {
+		if !slices.ContainsFunc(images, func(i Piece) bool { return i.Sum == e.Name() }) {
+			err = errors.Join(err, f.Dir.Remove(incoming+"/"+e.Name()))
+		}
+	}
+	return err
+}
+
+// Append makes the next bytes of an image durable. It takes nothing but what is missing, and that in order.
+func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
+	k := slices.IndexFunc(d.Images, func(i Piece) bool { return i.Sum == sum })
+	if k < 0 || k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
+		return errors.New("these are not the bytes that are missing next")
+	}
+	file, err := f.Dir.OpenFile(d.Images[k].waiting(), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return cause(err)
+	}
+	_, err = file.WriteAt(data, at)
+	if err = cmp.Or(err, file.Sync(), file.Close()); err == nil && at == 0 {
+		err = cmp.Or(syncDir(f.Dir, incoming), syncDir(f.Dir, "."))
+	}
+	if err == nil {
+		d.Have[k] += int64(len(data))
+	}
+	return cause(err)
+}
+
+// Inspect reads all of a delivery of which nothing is missing. With ErrDamaged it is of no use, and was thrown away.
+func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
+	var about *string
+	for _, p := range d.Images {
+		said, err := f.inspect(ctx, d, p)
+		if err == nil && about != nil && said != *about {
+			err = fmt.Errorf("%w: it was not made together with the others", ErrDamaged)
+		}
+		if errors.Is(err, ErrNoBackup) {
+			err = fmt.Errorf("%w: %w", ErrDamaged, ErrNoBackup)
+		}
+		if errors.Is(err, ErrDamaged) {
+			err = errors.Join(err, f.keepOnly(nil))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", d.File(p), err)
+		}
+		about = &said
+	}
+	return nil
+}
+
+// inspect reads one image, and returns what it says of its guest.
+func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about string, err error) {
+	name := p.waiting()
+	if named, err := f.named(d, p); err != nil {
+		return "", err
+	} else if named {
+		name = d.folder + "/" + d.File(p)
+	}
+	i, err := openImage(f.Dir, name)
+	if err != nil {
+		return "", err
+	}
+	defer i.file.Close()
+	switch {
+	case i.sum() != p.Sum || i.disks != len(d.Images):
+		return "", fmt.Errorf("%w: it is not what was announced", ErrDamaged)
+	case json.Unmarshal([]byte(i.about), new(Description)) != nil:
+		return "", fmt.Errorf("%w: it does not say what its guest is made of", ErrDamaged)
+	case i.before != "" && !f.isBase(d, p, i):
+		return "", fmt.Errorf("%w: it builds on an image that is not here", ErrDamaged)
+	}
+	// Tables that name the same cluster again and again could have us read for days.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	left := p.Bytes
+	err = i.verify(ctx, func(n int64) {
+		if left -= n; left < 0 {
+			cancel()
+		}
+	})
+	if left < 0 {
+		err = fmt.Errorf("%w: it names more data than it has", ErrDamaged)
+	}
+	return i.about, err
+}
+
+// isBase says whether an image builds on one of its disk in a whole backup of its series.
+func (f Folders) isBase(d *Delivery, p Piece, i *image) bool {
+	for before := (Parcel{Guest: d.Guest, Number: d.Has}); before.Number > 0; before.Number-- {
+		if before.File(p) == i.before {
+			named, _ := f.named(&Delivery{Parcel: before, folder: d.folder}, Piece{Disk: p.Disk, Sum: hex.EncodeToString(i.of[:])})
+			return named
+		}
+	}
+	return false
+}
+
+// Admit gives the images of an inspected delivery their names. If it breaks off, the same parcel can be expected, inspected and admitted again.
+func (f Folders) Admit(ctx context.Context, d *Delivery) error {
+	if d.folder == "" {
+		all, err := f.List(ctx)
+		if err != nil {
+			return err
+		}
+		if d.folder, err = f.Add(all, d.Series); err != nil {
+			return err
+		}
+	}
+	for _, p := range d.Images {
+		named, err := f.named(d, p)
+		if err == nil && !named {
+			now := time.Now() // it has arrived now, however long ago its last byte has
+			err = cmp.Or(f.Dir.Chtimes(p.waiting(), now, now), f.Dir.Rename(p.waiting(), d.folder+"/"+d.File(p)))
+		}
+		if err != nil {
+			return cause(err)
+		}
+	}
+	return cause(syncDir(f.Dir, d.folder))
+}

@@ -1,0 +1,148 @@
+// Package site decides about copies of guests at another cluster, without I/O: what is sent next and by whom, when a copy is too old, which ones are
+// deleted, and in which order guests are taken over.
+package site
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/names"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/pact/board"
+)
+
+// Kinds of the board's documents: a Site under its name, and a Record under RecordName.
+const (
+	Kind       = "site"
+	RecordKind = "site-copy"
+)
+
+// Limits and defaults. All sites together have no more records than the board takes of a kind.
+const (
+	MaxSites  = 16
+	MaxGuests = 200 // of a site
+	MinRate   = 8 << 10
+	MaxTime   = 3660 * 24 * time.Hour
+
+	DefaultMaxAge = 36 * time.Hour
+	DefaultKeep   = 14 * 24 * time.Hour
+
+	addressMax = 260
+)
+
+// Site is another cluster that this one sends copies to, or takes copies from. One of To and From is set.
+type Site struct {
+	Settings
+	Since time.Time `json:"since"` // records of another time are those of an earlier site of the name
+	// Secret is the Credential with To. With From it is the hash of that; empty: it was revoked. No answer and no event has it.
+	Secret string `json:"secret,omitempty"`
+	// TakenOver is when its guests were taken over here.
+	TakenOver time.Time `json:"taken_over,omitzero"`
+}
+
+// Settings are what an administrator says of a site.
+type Settings struct {
+	Name string `json:"name"`
+	// MaxAgeSeconds is how old the newest whole copy of a guest may be without an alarm; 0: DefaultMaxAge.
+	MaxAgeSeconds int64 `json:"max_age_seconds,omitempty"`
+	To            *To   `json:"to,omitempty"`
+	From          *From `json:"from,omitempty"`
+}
+
+// To says how copies are sent.
+type To struct {
+	Address   string   `json:"address"`              // the api_address of the host that takes them
+	RateBytes int64    `json:"rate_bytes,omitempty"` // in a second, of all hosts together; 0: no limit
+	Guests    []string `json:"guests,omitempty"`     // empty: all that have a plan for backups
+}
+
+// From says how copies are kept.
+type From struct {
+	Host       string `json:"host,omitempty"` // that takes them: the one that was given the order
+	Directory  string `json:"directory"`
+	QuotaBytes int64  `json:"quota_bytes"`
+	// KeepSeconds is how far back the copies reach at least; 0: DefaultKeep.
+	KeepSeconds int64 `json:"keep_seconds,omitempty"`
+}
+
+// Complete fills in the defaults, and says what is wrong.
+func (s *Settings) Complete() error {
+	errs := []error{names.Site(s.Name), complete(&s.MaxAgeSeconds, DefaultMaxAge, "the greatest age of a copy")}
+	switch {
+	case (s.To == nil) == (s.From == nil):
+		errs = append(errs, errors.New("copies go either to a site or come from it"))
+	case s.To != nil:
+		errs = append(errs, s.To.check())
+	default:
+		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), complete(&s.From.KeepSeconds, DefaultKeep, "the time for which copies are kept"))
+		if s.From.QuotaBytes <= 0 {
+			errs = append(errs, errors.New("give a quota: how much room the site's copies may take"))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func complete(seconds *int64, usual time.Duration, what string) error {
+	if *seconds == 0 {
+		*seconds = int64(usual / time.Second)
+	}
+	if *seconds < 0 || *seconds > int64(MaxTime/time.Second) {
+		return fmt.Errorf("%s is 1 second to %d days", what, MaxTime/(24*time.Hour))
+	}
+	return nil
+}
+
+func (t *To) check() error {
+	switch host, port, err := net.SplitHostPort(t.Address); {
+	case err != nil || host == "" || port == "" || len(t.Address) > addressMax:
+		return errors.New("give the api_address of the other site's host, like 10.78.1.1:7702")
+	case t.RateBytes != 0 && t.RateBytes < MinRate:
+		return fmt.Errorf("the rate is %d KiB in a second or more", MinRate>>10)
+	case len(t.Guests) > MaxGuests:
+		return fmt.Errorf("a site takes %d guests at most", MaxGuests)
+	}
+	for _, guest := range t.Guests {
+		if err := names.Guest(guest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Of reads the document of a site.
+func Of(d board.Document) (s Site, is bool) {
+	if json.Unmarshal(d.Body, &s) != nil || s.Name != d.Name || s.Complete() != nil {
+		return Site{}, false
+	}
+	return s, true
+}
+
+// Record is what is known of the copy of one guest.
+type Record struct {
+	Since time.Time `json:"since"`         // of the site
+	Time  time.Time `json:"time,omitzero"` // the moment that the newest whole copy holds
+	Error string    `json:"error,omitempty"`
+
+	// All that follows is the sender's. Sending is the backup under way, and Done the moment of the last one that needs no further attempt.
+	Sending *backupplan.Backup `json:"sending,omitempty"`
+	Done    time.Time          `json:"done,omitzero"`
+	// Bytes of OfBytes have arrived of the images that are being sent.
+	Bytes   int64 `json:"bytes,omitempty"`
+	OfBytes int64 `json:"of_bytes,omitempty"`
+	// TakenOver says that the other site refuses copies, because it runs the guests.
+	TakenOver bool `json:"taken_over,omitempty"`
+}
+
+// RecordName is that of the document of a guest's copy.
+func (s *Site) RecordName(guest string) string { return s.Name + "/" + guest }
+
+// Record reads the document of a copy.
+func (s *Site) Record(d board.Document) (r Record) {
+	if json.Unmarshal(d.Body, &r) != nil || !r.Since.Equal(s.Since) {
+		return Record{Since: s.Since}
+	}
+	return r
+}

@@ -1,0 +1,49 @@
+package site
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Waits says that the guest has yet to be restored.
+func (g Taken) Waits() bool { return !g.Done && g.Error == "" }
+
+// Words say how far a guest is in a takeover.
+func (g Taken) Words() string {
+	switch {
+	case g.Error != "":
+		return "not taken over: " + g.Error
+	case g.Done:
+		return "restored, and told to start"
+	}
+	return "to be restored and started"
+}
+
+// Words say what there is to know about a copy beside its age.
+func (t Status) Words(c Copy) string {
+	for _, g := range t.Takeover {
+		if g.Guest == c.Guest {
+			return g.Words()
+		}
+	}
+	switch {
+	case !t.TakenOver.IsZero():
+		return "the site was taken over at " + t.TakenOver.UTC().Format("2006-01-02 15:04 UTC")
+	case t.Revoked:
+		return "the site's token is revoked"
+	}
+	var said []string
+	if c.Overdue {
+		said = append(said, "too old")
+	}
+	if c.Sending {
+		said = append(said, fmt.Sprintf("%.0f %% of the next one have arrived", 100*float64(c.Bytes)/float64(max(c.OfBytes, 1))))
+	}
+	if c.Error != "" {
+		said = append(said, c.Error)
+	}
+	if said == nil {
+		return "-"
+	}
+	return strings.Join(said, "; ")
+}

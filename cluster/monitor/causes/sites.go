@@ -1,0 +1,47 @@
+package causes
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// sites are the alarms about copies at other sites, and about those of other sites here.
+func sites(all []site.Status) (found []alarms.Alarm) {
+	for _, t := range all {
+		where, remedy := "at the site "+t.Name, "`pollux site list` and `pollux backup list` show what is in the way"
+		if t.From != nil {
+			where, remedy = "from the site "+t.Name, "`pollux site list` there shows what is in the way"
+		}
+		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.TakenOver }) {
+			found = append(found, raise(alarms.Alarm{Code: alarms.SiteTakenOver, Subject: t.Name},
+				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice", t.Name),
+				fmt.Sprintf("stop them here, then order `pollux site remove %s`", plain.Shell(t.Name))))
+			continue
+		}
+		if t.Empty {
+			found = append(found, raise(alarms.Alarm{Code: alarms.SiteCopyOld, Subject: t.Name}, "there is no copy of any guest "+where, remedy))
+		}
+		for _, c := range t.Copies {
+			if !c.Overdue {
+				continue
+			}
+			text := fmt.Sprintf("there is no whole copy of guest %s %s", c.Guest, where)
+			if !c.Time.IsZero() {
+				text = fmt.Sprintf("the newest copy of guest %s %s is of %s", c.Guest, where, c.Time.UTC().Format("2006-01-02 15:04 UTC"))
+			}
+			if c.Error != "" {
+				text += ": " + plain.Text(c.Error)
+			}
+			a := alarms.Alarm{Code: alarms.SiteCopyOld, Subject: t.Name + "/" + c.Guest}
+			if t.To != nil { // the others are no guests of this cluster
+				a.Guest = c.Guest
+			}
+			found = append(found, raise(a, text, remedy))
+		}
+	}
+	return found
+}

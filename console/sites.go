@@ -1,0 +1,89 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+)
+
+type (
+	// Site is another cluster that this one sends copies of guests to, or takes copies from.
+	Site = site.Status
+	// SiteSettings are what an administrator says of a site.
+	SiteSettings = site.Settings
+	// SiteTo says how copies are sent.
+	SiteTo = site.To
+	// SiteFrom says how copies are kept.
+	SiteFrom = site.From
+)
+
+// SetSiteRequest adds a site, or replaces its settings: POST /api/v1/sites. With From, the host that is asked takes the copies.
+type SetSiteRequest struct {
+	SiteSettings
+	// Token goes with To, and is what the other site has answered; empty: the present one stays.
+	Token    string `json:"token,omitempty"`
+	Operator string `json:"operator,omitempty"`
+}
+
+// SiteSet is the answer to a SetSiteRequest.
+type SiteSet struct {
+	SiteSettings
+	// Token goes with From, and is for the other site. It is told this once.
+	Token string `json:"token,omitempty"`
+}
+
+// SiteOrder is an order about a site of which the route says all.
+type SiteOrder struct {
+	Operator string `json:"operator,omitempty"`
+}
+
+// SiteTakeoverRequest has the guests of a site restored and started: POST /api/v1/sites/{name}/takeover, at the host with the copies. It does not wait.
+type SiteTakeoverRequest struct {
+	// Bridges says for each bridge of the guests which one it is here.
+	Bridges map[string]string `json:"bridges,omitempty"`
+	Guests  []string          `json:"guests,omitempty"` // empty: all
+	// Before leaves out the copies that have arrived since.
+	Before time.Time `json:"before,omitzero"`
+	// Confirm is the site's name: the operator's word that it is off.
+	Confirm  string `json:"confirm,omitempty"`
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// SiteTakeover says what a takeover does, or would do.
+type SiteTakeover struct {
+	Guests   []site.Taken `json:"guests"` // in their order
+	Warnings []string     `json:"warnings,omitempty"`
+}
+
+// Sites lists the other sites, with the newest copy of each guest.
+func (c *Client) Sites(ctx context.Context) ([]Site, error) {
+	all, err := call[[]Site](ctx, c, http.MethodGet, "/sites", nil)
+	if err != nil {
+		return nil, err
+	}
+	return *all, nil
+}
+
+// SetSite adds a site, or replaces its settings.
+func (c *Client) SetSite(ctx context.Context, r SetSiteRequest) (*SiteSet, error) {
+	return call[SiteSet](ctx, c, http.MethodPost, "/sites", r)
+}
+
+// RevokeSite ends the token with which a site deposits copies, and lists the sites.
+func (c *Client) RevokeSite(ctx context.Context, name string, r SiteOrder) (*[]Site, error) {
+	return call[[]Site](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/revoke", r)
+}
+
+// RemoveSite forgets a site, and lists the others. No file is deleted.
+func (c *Client) RemoveSite(ctx context.Context, name string, r SiteOrder) (*[]Site, error) {
+	return call[[]Site](ctx, c, http.MethodDelete, "/sites/"+url.PathEscape(name), r)
+}
+
+// TakeOverSite has the guests of a site restored and started.
+func (c *Client) TakeOverSite(ctx context.Context, name string, r SiteTakeoverRequest) (*SiteTakeover, error) {
+	return call[SiteTakeover](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/takeover", r)
+}

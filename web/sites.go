@@ -1,0 +1,131 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+// otherSite is a site as the page shows it.
+type otherSite struct {
+	console.Site
+	Offers []offer
+}
+
+// lookSites answers how much would be lost with a site.
+func lookSites(v *visit) (*view, error) {
+	all, err := shared[[]console.Site](v, "/sites")
+	if err != nil {
+		return nil, err
+	}
+	var shown []otherSite
+	old, twice := 0, false
+	for _, t := range all {
+		shown = append(shown, otherSite{t, ofSites.offered(t, v.who, false)})
+		old += b2i(t.Empty)
+		for _, c := range t.Copies {
+			old, twice = old+b2i(c.Overdue), twice || c.TakenOver
+		}
+	}
+	o := &view{Heading: count(len(all), "other site", "other sites"), Lead: "A takeover by another site loses what a guest has written since its newest copy there.", Body: shown}
+	switch {
+	case twice:
+		o.Heading, o.Tone = "Another site has taken over these guests", act
+	case old > 0:
+		o.Heading, o.Tone = count(old, "copy is too old or missing", "copies are too old or missing"), careful
+	}
+	return o, nil
+}
+
+// takeSite has this host accept the copies of a site, or the cluster send its own.
+func takeSite(v *visit, q url.Values) (string, *view, error) {
+	var err error
+	number := func(name string, times float64) int64 {
+		n, wrong := measure(url.Values{name: {cmp.Or(q.Get(name), "0")}}, name, times)
+		err = cmp.Or(err, wrong)
+		return int64(n)
+	}
+	r := console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: q.Get("site"), MaxAgeSeconds: number("hours", 3600)}, Token: q.Get("token")}
+	if q.Has("address") {
+		r.To = &console.SiteTo{Address: q.Get("address"), RateBytes: number("rate", 1<<10), Guests: split(q.Get("guests"))}
+	} else {
+		r.From = &console.SiteFrom{Directory: q.Get("directory"), QuotaBytes: number("quota", 1<<30), KeepSeconds: number("days", 24*3600)}
+	}
+	var set console.SiteSet
+	if err == nil {
+		err = v.web.api.Ask(v.Request, http.MethodPost, "/api/v1/sites", r, &set)
+	}
+	if err != nil || r.To != nil {
+		return "/sites", nil, err
+	}
+	return "", &view{
+		Heading: "This is the token of the site " + r.Name, Lead: "It is shown this once, and lets whoever has it deposit copies. Hand it over in private.", Tone: careful,
+		Body: offer{Title: "Token", Answer: set.Token, Page: "/sites"},
+	}, nil
+}
+
+// ofSites is what can be ordered about sites.
+var ofSites = about[console.Site]{
+	word: "site", page: "/sites/", api: "/sites/", after: "/sites",
+	name: func(t console.Site) string { return t.Name },
+	told: func(notice string, t console.Site) string { return fmt.Sprintf(notice, t.Name) },
+	find: func(v *visit) (console.Site, error) {
+		all, err := shared[[]console.Site](v, "/sites")
+		if i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == v.PathValue("name") }); i >= 0 {
+			return all[i], nil
+		}
+		return console.Site{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
+	},
+	orders: []order[console.Site]{
+		{ID: "takeover", Title: "Take its guests over", Admin: true, Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, body: takeoverBody,
+			Notice: "The guests of %[1]s are restored from their newest copies and started here. By typing its name you confirm that %[1]s is off and stays off. Its copies are refused from then on.",
+			Fields: []field[console.Site]{{Name: "bridges", Label: "Bridges", Help: "For each bridge of the guests the one here, like lan=br0, with commas between them"}}},
+		{ID: "revoke", Title: "Revoke its token", Admin: true, Typed: true, gone: true, fits: func(t console.Site) bool { return deposits(t) && !t.Revoked },
+			Notice: "%[1]s can deposit no more copies. Those that are here stay, and can be taken over.", body: noSiteFields},
+		{ID: "remove", Title: "Remove", Admin: true, Typed: true, gone: true, method: http.MethodDelete,
+			Notice: "No more copies go to %[1]s or come from it. No file is deleted.", body: noSiteFields},
+	},
+}
+
+func deposits(t console.Site) bool { return t.From != nil }
+
+func noSiteFields(console.Site, url.Values) (map[string]any, error) { return map[string]any{}, nil }
+
+func takeoverBody(_ console.Site, q url.Values) (map[string]any, error) {
+	bridges := map[string]string{}
+	for pair := range strings.SplitSeq(q.Get("bridges"), ",") {
+		if there, here, is := strings.Cut(pair, "="); is {
+			bridges[strings.TrimSpace(there)] = strings.TrimSpace(here)
+		} else if strings.TrimSpace(pair) != "" {
+			return nil, console.Errorf(console.CodeInvalid, "%q is not like lan=br0. Nothing was done.", pair)
+		}
+	}
+	return map[string]any{"bridges": bridges, "confirm": q.Get("name")}, nil
+}
+
+// lostSince tells what a takeover gives up.
+func lostSince(answer json.RawMessage) string {
+	var t console.SiteTakeover
+	if json.Unmarshal(answer, &t) != nil {
+		return ""
+	}
+	said := t.Warnings
+	for _, g := range t.Guests {
+		text := g.Guest
+		if !g.Time.IsZero() {
+			text += " loses what it has written since " + g.Time.UTC().Format(time.DateTime+" UTC")
+		}
+		if g.Error != "" {
+			text += " (" + g.Error + ")"
+		}
+		said = append(said, text)
+	}
+	return strings.Join(said, "; ")
+}
