@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
@@ -23,6 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
 // wan is the line between two sites. It breaks whenever a sender has used up what is left.
@@ -104,6 +107,12 @@ func deposit(t *testing.T, to *machine, token, shown, path string, body []byte) 
 // one takes the guests over.
 func TestACopyAtAnotherSite(t *testing.T) {
 	t.Parallel()
+	if !uplinktest.Alone(t, 2*limit) {
+		return
+	}
+	uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "lo")))
+	uplinktest.Bridge(t, "lan")
+	uplinktest.Bridge(t, "lan2")
 	c := newMachine(t, "c")
 	c.cfg.APIAddress = freeAddress(t)
 	if _, err := Init(c.cfg); err != nil {

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
+	"net/url"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/names"
@@ -96,8 +96,8 @@ func complete(seconds *int64, usual time.Duration, what string) error {
 }
 
 func (t *To) check() error {
-	switch host, port, err := net.SplitHostPort(t.Address); {
-	case err != nil || host == "" || port == "" || len(t.Address) > addressMax:
+	switch u, err := url.Parse("https://" + t.Address); {
+	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > addressMax:
 		return errors.New("give the api_address of the other site's host, like 10.78.1.1:7702")
 	case t.RateBytes != 0 && t.RateBytes < MinRate:
 		return fmt.Errorf("the rate is %d KiB in a second or more", MinRate>>10)

@@ -1,0 +1,87 @@
+package site
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+)
+
+var now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
+
+func ago(days int) time.Time { return now.AddDate(0, 0, -days) }
+
+func TestExpired(t *testing.T) {
+	for name, c := range map[string]struct {
+		all  []Arrival
+		want string
+	}{
+		"the only one, however old":          {[]Arrival{{"a", ago(99)}}, ""},
+		"a later one has been here for long": {[]Arrival{{"a", ago(40)}, {"b", ago(30)}, {"c", ago(14)}, {"c", ago(1)}}, "a b"},
+		"a flood after a long silence":       {[]Arrival{{"good", ago(99)}, {"x", ago(13)}, {"y", ago(1)}, {"z", now}}, ""},
+		"one that is dated back":             {[]Arrival{{"x", now}, {"good", ago(99)}}, ""},
+		"two hosts take turns":               {[]Arrival{{"a", ago(40)}, {"b", ago(30)}, {"a", ago(1)}}, ""},
+	} {
+		if got := strings.Join(Expired(c.all, DefaultKeep, now), " "); got != c.want {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestStartOrder(t *testing.T) {
+	got := StartOrder(map[string][]string{"app": {"db", "elsewhere"}, "db": {"dns"}, "dns": nil, "x": {"y"}, "y": {"x"}})
+	if !slices.Equal(got, []string{"dns", "db", "app", "y", "x"}) {
+		t.Error(got)
+	}
+}
+
+func TestWhatIsSentAndByWhom(t *testing.T) {
+	old, last := &backupplan.Backup{At: ago(1), Host: "b"}, &backupplan.Backup{At: now}
+	for i, c := range []struct {
+		r          Record
+		last, want *backupplan.Backup
+	}{{Record{}, nil, nil}, {Record{Done: old.At}, last, last}, {Record{Done: now}, last, nil}, {Record{Sending: old}, last, old}} {
+		if got := c.r.Next(c.last); got != c.want {
+			t.Errorf("%d: %+v", i, got)
+		}
+	}
+	for alive, want := range map[string]string{"ab": "b", "a": "a", "c": ""} {
+		if got := Sender(old, []string{"a", "b"}, func(h string) bool { return strings.Contains(alive, h) }); got != want {
+			t.Errorf("with %s: %q", alive, got)
+		}
+	}
+}
+
+func TestWhenACopyIsTooOld(t *testing.T) {
+	for i, c := range []struct {
+		site    Site
+		copy    time.Time
+		overdue bool
+	}{
+		{Site{Secret: "x", Since: ago(9)}, ago(1), false}, {Site{Secret: "x", Since: now}, ago(2), true},
+		{Site{Secret: "x", Since: ago(1)}, time.Time{}, false}, {Site{Secret: "x", Since: ago(2)}, time.Time{}, true},
+		{Site{}, ago(2), false}, {Site{Secret: "x", TakenOver: now}, ago(2), false},
+	} {
+		c.site.MaxAgeSeconds = int64(DefaultMaxAge / time.Second)
+		if got := c.site.Status(map[string]Record{"g": {Time: c.copy}}, now); got.Copies[0].Overdue != c.overdue || got.Empty {
+			t.Errorf("%d: %+v", i, got)
+		}
+		if got := c.site.Status(nil, now); c.copy.IsZero() && got.Empty != c.overdue {
+			t.Errorf("%d: %+v", i, got)
+		}
+	}
+}
+
+func TestSettings(t *testing.T) {
+	for want, s := range map[string]Settings{
+		"a site's name": {Name: "../x", From: &From{Directory: "/srv", QuotaBytes: 1}}, "either": {Name: "x"}, "quota": {Name: "x", From: &From{Directory: "/srv"}},
+		"api_address": {Name: "x", To: &To{Address: "a@b:1/x"}}, "KiB": {Name: "x", To: &To{Address: "b:1", RateBytes: 1}},
+		"3660 days": {Name: "x", MaxAgeSeconds: 1 << 62, To: &To{Address: "b:1"}},
+	} {
+		if err := s.Complete(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
