@@ -20,10 +20,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/peers/recorder"
+	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/overview"
@@ -32,13 +34,14 @@ import (
 // crowd is a cluster in which a number of guests run on the member that answers. Each metric has something to say about it.
 func crowd(guests int) view {
 	percent := 25.0
-	v := view{&overview.View{}, &console.ClusterStatus{
+	v := view{&overview.View{Picture: &picture.Picture{}}, &console.ClusterStatus{
 		Host: "a", Role: "host", Version: "1.2", Cluster: "c", Leader: "w", RaftTerm: 7, RaftIndex: 1e6, Quorum: console.Quorum{Voters: 3, Reachable: 2, Healthy: true},
 		Members: []console.Member{
 			{Name: "a", Role: "host", State: "alive", FileSystems: []hostinfo.FileSystem{{Path: `/srv/"new"\disk`, TotalBytes: 100, FreeBytes: 40}}},
 			{Name: "w", Role: "witness", State: "gone"},
 		},
 	}}
+	v.Sites = []site.Status{{Settings: site.Settings{Name: "north", From: &site.From{}}, Copies: []site.Copy{{Guest: "lab", Time: time.Unix(3000, 0), Overdue: true}}}}
 	v.Alarms = []alarms.Alarm{{Code: "guest-down", Severity: alarms.Act, Guest: "db"}, {Code: "guest-down", Severity: alarms.Act, Guest: "db"}}
 	v.Readiness = readiness.Cluster{Losses: []readiness.Loss{{Member: "a"}, {Member: "w", Harmless: true}}}
 	var pause link.Histogram
@@ -88,6 +91,8 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_snapshot_bytes{guest="guest-1",host="b"} 123`,
 		`pollux_guest_disk_job_ratio{guest="guest-1",kind="clone"} 0.5`,
 		`pollux_guest_backup_bytes{guest="guest-1"} 4096`,
+		`pollux_site_copy_timestamp_seconds{site="north",direction="from",guest="lab"} 3000`,
+		`pollux_site_copy_overdue{site="north",direction="from",guest="lab"} 1`,
 		`pollux_guest_backup_duration_seconds{guest="guest-1"} 2.5`,
 		`pollux_guest_backup_deadline_timestamp_seconds{guest="guest-1"} 2000`,
 		`pollux_guest_drill_state{guest="guest-1",state="failed"} 1`,

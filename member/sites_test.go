@@ -212,6 +212,12 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		t.Errorf("%d bytes have passed for 4 MiB and an increment: what had arrived was sent again", passed)
 	}
 
+	// A stand-in that starts wipes its disk, so the data are compared in a guest that does not.
+	folders, err := filepath.Glob(depot + "/north/app/app.*")
+	p.ok(nil, err)
+	c.does(c.client.Restore(ctx, "app", console.RestoreRequest{Directory: folders[0], As: "probe", Isolated: true}))
+	c.diskHolds("probe", string(bytes.TrimRight(data, "\x00")))
+
 	// The takeover names what it gives up, and wants to be told about bridges and that the site is off.
 	order := console.SiteTakeoverRequest{DryRun: true, Before: early, Operator: "ada"}
 	old, err := c.client.TakeOverSite(ctx, "north", order)
@@ -231,7 +237,6 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		t.Fatalf("%+v, %v", taken, err)
 	}
 	c.finds("g", "it runs", func(g *console.Guest) bool { return g.Primary == "c" })
-	c.diskHolds("g", "disk 0 of b")
 	restored := c.finds("app", "it is to run", func(g *console.Guest) bool { return g.Desired == pact.DesiredRunning })
 	if s := restored.Spec; s.Nets[0].Bridge != "lan2" || s.Nets[0].MAC != app.Nets[0].MAC || !slices.Equal(s.StartAfter, app.StartAfter) {
 		t.Errorf("%+v", s)
@@ -240,7 +245,6 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		all, _ := c.client.Sites(ctx)
 		return len(all) == 1 && len(all[0].Takeover) == 2 && all[0].Takeover[0].Done && all[0].Takeover[1].Done
 	})
-	c.diskHolds("app", string(bytes.TrimRight(data, "\x00")))
 	says(t, "once more", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeRefused, "is here already")
 
 	// The first site was not off after all.
@@ -259,8 +263,10 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		if secret := token[strings.LastIndexByte(token, '.'):]; bytes.Contains(append(log, shown...), []byte(secret)) {
 			t.Errorf("%s shows the token", m.cfg.Name)
 		}
-		if m == c && (!bytes.Contains(log, []byte(`"confirmed":"the site is off"`)) || !bytes.Contains(log, []byte(`"outcome":"arrived"`))) {
-			t.Errorf("the event log:\n%s", log)
+		for _, want := range []string{`"confirmed":"the site is off"`, `"outcome":"arrived"`, `"backup":2`, `"outcome":"taken-over"`} {
+			if m == c && !bytes.Contains(log, []byte(want)) {
+				t.Errorf("the event log lacks %s:\n%s", want, log)
+			}
 		}
 	}
 	if left, err := p.w.client.RemoveSite(ctx, "south", console.SiteOrder{}); err != nil || len(*left) != 0 {
