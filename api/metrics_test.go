@@ -138,7 +138,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	// A cluster without guests, and of which nothing is known yet, has metrics too.
-	if text := expose(t, view{&overview.View{}, &console.ClusterStatus{}}); !strings.Contains(text, "pollux_quorum_healthy 0\n") {
+	if text := expose(t, view{&overview.View{Picture: &picture.Picture{}}, &console.ClusterStatus{}}); !strings.Contains(text, "pollux_quorum_healthy 0\n") {
 		t.Error(text)
 	}
 }
