@@ -92,10 +92,10 @@ func ask(ctx context.Context, s *stage, command string, requests int, took func(
 	return nil
 }
 
-func (p *asking) loads() []load {
-	var all []load
+func (p *asking) loads(s *stage) []Load {
+	var all []Load
 	for _, command := range p.commands {
-		all = append(all, load{id: askingID, command: command, own: true, run: func(ctx context.Context, s *stage) (int, error) {
+		all = append(all, Load{ID: askingID, Case: command, Own: true, Run: func(ctx context.Context) (int, error) {
 			n := p.b.count(2000, 500)
 			return n, ask(ctx, s, command, n, func(int, time.Duration) {})
 		}})

@@ -102,8 +102,7 @@ type bench struct {
 	progress io.Writer
 	began    time.Time
 
-	profileDir string // empty: nothing is profiled
-	profiled   []*profiled
+	profiler *Profiler // nil: nothing is profiled
 }
 
 func (b *bench) add(r Row) {
@@ -184,8 +183,8 @@ func (b *bench) elsewhere(ctx context.Context, group []metric) error {
 	if b.stock.Kernel != "" {
 		args = append(args, "--kernel", b.stock.Kernel, "--initrd", b.stock.Initrd, "--cmdline", b.stock.Cmdline)
 	}
-	if b.profileDir != "" {
-		args = append(args, "--profile", b.profileDir)
+	if b.profiler != nil {
+		args = append(args, "--profile", b.profiler.dir)
 	}
 	var out bytes.Buffer
 	code, err := testbed.IsolateArgs(ctx, args, &out)

@@ -18,19 +18,19 @@ import (
 // budgetFile has the budgets of all loads.
 const budgetFile = "budget.txt"
 
-func (b *bench) writeBudgets() error {
+func (pr *Profiler) writeBudgets() error {
 	var out bytes.Buffer
-	fmt.Fprintf(&out, "%s\ncommit %s, %s\n", b.report.Machine, b.report.Commit, b.report.Started.Format("2006-01-02 15:04:05 MST"))
-	for _, p := range b.profiled {
+	fmt.Fprintf(&out, "%s\ncommit %s, %s\n", pr.report.Machine, pr.report.Commit, pr.report.Started.Format("2006-01-02 15:04:05 MST"))
+	for _, p := range pr.profiled {
 		p.write(&out)
 	}
-	return os.WriteFile(filepath.Join(b.profileDir, budgetFile), out.Bytes(), 0o644)
+	return os.WriteFile(filepath.Join(pr.dir, budgetFile), out.Bytes(), 0o644)
 }
 
 // write writes where a request's time goes.
 func (p *profiled) write(w io.Writer) {
 	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
-	fmt.Fprintf(w, "\n%s, %s: microseconds of a request, by cause\n\n", p.id, p.command)
+	fmt.Fprintf(w, "\n%s, %s: microseconds of a request, by cause\n\n", p.ID, p.Case)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "protected\tof that kernel\talone\tmore\t")
 	line := func(name string, with, without profile.Cost) {

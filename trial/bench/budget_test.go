@@ -10,7 +10,7 @@ import (
 
 func TestBudgetAsText(t *testing.T) {
 	p := &profiled{
-		load: load{id: "P2b", command: "SET"},
+		Load: Load{ID: "P2b", Case: "SET"},
 		protected: &spent{
 			budget: profile.Budget{
 				{Party: profile.Primary, Name: "frames in and out"}: {All: 25.5, Kernel: 15},

@@ -61,7 +61,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	b := &bench{report: newReport(o.Version), quick: o.Quick, stock: o.Stock, progress: o.Progress, began: time.Now()}
 	if o.Profile != "" {
-		if b.profileDir, err = profileDir(o.Profile); err != nil {
+		if b.profiler, err = NewProfiler(o.Profile, b.report, b.tell); err != nil {
 			return nil, err
 		}
 	}

@@ -7,25 +7,29 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/trial/demo"
 	"github.com/pollux-ha/pollux/trial/profile"
+	"github.com/pollux-ha/pollux/trial/testbed"
 )
 
 // sampleEvery is the time between two samples of a processor. A sample takes some microseconds.
 const sampleEvery = 250 * time.Microsecond
 
-// load is what a probe puts on the guest, and what can be looked at more closely.
-type load struct {
-	id, command string
-	own         bool // this process is the client
-	run         func(ctx context.Context, s *stage) (requests int, err error)
+// Load is what clients put on the guest, to be looked at more closely.
+type Load struct {
+	ID, Case string // of its row
+	Own      bool   // this process is the client
+	Run      func(ctx context.Context) (requests int, err error)
 }
 
 // loader is a probe with loads of which the time can be divided by cause.
 type loader interface {
-	loads() []load
+	loads(*stage) []Load
 }
 
 // spent is what one load did, on the guest alone or on a protected one. Per request, all of it.
@@ -40,43 +44,73 @@ type spent struct {
 
 // profiled is a load with and without protection.
 type profiled struct {
-	load
+	Load
 	alone, protected *spent
 }
 
-// profiles finds out where the time of the probes' requests goes. The figures of the report are taken without that, before.
-func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protected bool) error {
-	if b.profileDir == "" {
-		return nil
+// Profiler finds out where the time of requests goes, and writes that into a directory. The figures of a report are taken without it.
+type Profiler struct {
+	dir      string
+	report   *Report
+	tell     func(format string, a ...any)
+	profiled []*profiled
+}
+
+// NewProfiler makes the directory. It tells at once where samples can't be taken, and not after minutes.
+func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Profiler, error) {
+	s, err := profile.Start(time.Second)
+	if err != nil {
+		return nil, err
 	}
+	s.Stop()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("make the directory for profiles: %w", err)
+	}
+	// The session that writes there may have another working directory.
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	return &Profiler{dir: dir, report: r, tell: tell}, nil
+}
+
+// Take profiles a load on the guest as it is now, protected or alone.
+func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, protected bool) error {
+	pr.tell("profile of %s, %s, protected: %v", l.ID, l.Case, protected)
+	found, err := pr.profile(ctx, &stage{Stage: cluster}, l, protected)
+	if err != nil {
+		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
+	}
+	i := slices.IndexFunc(pr.profiled, func(p *profiled) bool { return p.ID == l.ID && p.Case == l.Case })
+	if i < 0 {
+		i = len(pr.profiled)
+		pr.profiled = append(pr.profiled, &profiled{Load: l})
+	}
+	if protected {
+		pr.profiled[i].protected = found
+	} else {
+		pr.profiled[i].alone = found
+	}
+	return pr.writeBudgets()
+}
+
+// profiles takes those of the probes' loads, if any are wanted.
+func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protected bool) error {
 	for _, p := range probes {
 		p, ok := p.(loader)
-		if !ok {
+		if !ok || b.profiler == nil {
 			continue
 		}
-		for _, l := range p.loads() {
-			b.tell("profile of %s, %s, protected: %v", l.id, l.command, protected)
-			found, err := b.profile(ctx, s, l, protected)
-			if err != nil {
-				return fmt.Errorf("profile of %s, %s: %w", l.id, l.command, err)
-			}
-			i := slices.IndexFunc(b.profiled, func(p *profiled) bool { return p.id == l.id && p.command == l.command })
-			if i < 0 {
-				i = len(b.profiled)
-				b.profiled = append(b.profiled, &profiled{load: l})
-			}
-			if protected {
-				b.profiled[i].protected = found
-			} else {
-				b.profiled[i].alone = found
+		for _, l := range p.loads(s) {
+			if err := b.profiler.Take(ctx, s.Stage, l, protected); err != nil {
+				return err
 			}
 		}
 	}
-	return b.writeBudgets()
+	return nil
 }
 
 // profile runs a load twice: by itself, for the counters and the time that it takes, and with samples.
-func (b *bench) profile(ctx context.Context, s *stage, l load, protected bool) (*spent, error) {
+func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected bool) (*spent, error) {
 	before, _, err := s.counters(ctx)
 	if err != nil {
 		return nil, err
@@ -87,10 +121,10 @@ func (b *bench) profile(ctx context.Context, s *stage, l load, protected bool) (
 	err = s.Undisturbed(func() error {
 		counted, err := profile.KVMCounters()
 		if err != nil {
-			b.tell("without KVM's counters: %v", err)
+			pr.tell("without KVM's counters: %v", err)
 		}
 		begin := time.Now()
-		n, err := l.run(ctx, s)
+		n, err := l.Run(ctx)
 		if err != nil {
 			return err
 		}
@@ -108,7 +142,7 @@ func (b *bench) profile(ctx context.Context, s *stage, l load, protected bool) (
 			return err
 		}
 		begin = time.Now()
-		m, err := l.run(ctx, s)
+		m, err := l.Run(ctx)
 		sampled = time.Since(begin)
 		samples = sampler.Stop()
 		found.requests = n + m
@@ -130,39 +164,26 @@ func (b *bench) profile(ctx context.Context, s *stage, l load, protected bool) (
 		Unchanged: after.Sent.Unchanged - before.Sent.Unchanged, Delta: after.Sent.Delta - before.Sent.Delta,
 		Zero: after.Sent.Zero - before.Sent.Zero, Whole: after.Sent.Whole - before.Sent.Whole,
 	}
-	parties, err := s.parties(l)
+	parties, err := s.parties(ctx, l)
 	if err != nil {
 		return nil, err
 	}
-	named, err := samples.Name(parties)
+	named, err := samples.Name(testbed.Program, parties)
 	if err != nil {
 		return nil, err
 	}
 	found.budget = named.Budget(float64(plain) / float64(sampled))
-	return &found, writeFolded(filepath.Join(b.profileDir, l.file(protected)), named)
-}
-
-// profileDir makes the directory, and returns its whole path: the session that writes there may have another working directory. It tells
-// at once where samples can't be taken, and not after minutes.
-func profileDir(dir string) (string, error) {
-	s, err := profile.Start(time.Second)
-	if err != nil {
-		return "", err
-	}
-	s.Stop()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("make the directory for profiles: %w", err)
-	}
-	return filepath.Abs(dir)
+	return &found, writeFolded(filepath.Join(pr.dir, l.file(protected)), named)
 }
 
 // file is where a load's samples are kept.
-func (l load) file(protected bool) string {
+func (l Load) file(protected bool) string {
 	state := "alone"
 	if protected {
 		state = "protected"
 	}
-	return fmt.Sprintf("%s-%s-%s.folded", l.id, l.command, state)
+	words := strings.FieldsFunc(l.Case, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return fmt.Sprintf("%s-%s-%s.folded", l.ID, strings.Join(words, "-"), state)
 }
 
 func writeFolded(path string, p *profile.Profile) error {
@@ -174,7 +195,11 @@ func writeFolded(path string, p *profile.Profile) error {
 }
 
 // parties says whose the processes are.
-func (s *stage) parties(l load) (map[int]profile.Party, error) {
+func (s *stage) parties(ctx context.Context, l Load) (map[int]profile.Party, error) {
+	g, err := s.Fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
 	all := make(map[int]profile.Party)
 	for _, name := range []string{"a", "b", "w"} {
 		processes, err := s.Node(name).Processes()
@@ -185,15 +210,14 @@ func (s *stage) parties(l load) (map[int]profile.Party, error) {
 			switch {
 			case !slices.Contains(p.Argv, "dataplane"):
 				all[p.PID] = profile.Daemons
-			case name == s.primary:
+			case name == g.Primary:
 				all[p.PID] = profile.Primary
 			default:
 				all[p.PID] = profile.Replica
 			}
 		}
 	}
-	all[os.Getpid()] = profile.Other
-	if l.own {
+	if l.Own {
 		all[os.Getpid()] = profile.Client
 	}
 	return all, nil

@@ -86,10 +86,10 @@ func (p *serving) half(ctx context.Context, s *stage, protected bool) error {
 	return nil
 }
 
-func (p *serving) loads() []load {
-	var all []load
+func (p *serving) loads(s *stage) []Load {
+	var all []Load
 	for _, command := range p.commands {
-		all = append(all, load{id: servingID, command: command, run: func(ctx context.Context, s *stage) (int, error) {
+		all = append(all, Load{ID: servingID, Case: command, Run: func(ctx context.Context) (int, error) {
 			runs := p.b.count(4, 3)
 			for range runs {
 				if _, err := demo.RedisRate(ctx, s.Lab, serveRequests, command, "-t", command); err != nil {

@@ -25,7 +25,7 @@ const (
 var Parties = []Party{Primary, Replica, Client, Daemons, Other}
 
 // clientPrograms are those that put load on a guest. They come and go, and nobody could say their numbers beforehand.
-var clientPrograms = []string{"redis-benchmark"}
+var clientPrograms = []string{"redis-benchmark", "pgbench", "storescu", "getscu"}
 
 // Cause is a reason for which a party works.
 type Cause struct {
@@ -51,8 +51,8 @@ type stack struct {
 }
 
 // stacks counts the samples that were in the same functions.
-func (s *Samples) stacks(parties map[int]Party) (map[stack]int, error) {
-	names, err := newSymbols()
+func (s *Samples) stacks(program string, parties map[int]Party) (map[stack]int, error) {
+	names, err := newSymbols(program)
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,9 @@ type Profile struct {
 	stacks map[stack]int
 }
 
-// Name finds the functions of samples. parties says whose the processes are that run this program.
-func (s *Samples) Name(parties map[int]Party) (*Profile, error) {
-	stacks, err := s.stacks(parties)
+// Name finds the functions of samples. parties says whose the processes are that run the program in that file.
+func (s *Samples) Name(program string, parties map[int]Party) (*Profile, error) {
+	stacks, err := s.stacks(program, parties)
 	if err != nil {
 		return nil, err
 	}

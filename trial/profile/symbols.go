@@ -3,10 +3,12 @@ package profile
 import (
 	"bufio"
 	"cmp"
+	"debug/elf"
+	"debug/gosym"
+	"errors"
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,18 +21,43 @@ type symbol struct {
 	name    string
 }
 
-// symbols name functions: the kernel's, and those of this program, which is also that of the processes that hold guests.
+// symbols name functions: the kernel's, and those of the program that daemons and guests' processes run.
 type symbols struct {
-	kernel []symbol
-	known  map[uint64][]string // of this program
+	kernel  []symbol
+	program *gosym.Table
 }
 
 // allSymbols is where the kernel lists its functions.
 const allSymbols = "/proc/kallsyms"
 
-func newSymbols() (*symbols, error) {
+func newSymbols(program string) (*symbols, error) {
 	kernel, err := kernelSymbols()
-	return &symbols{kernel: kernel, known: make(map[uint64][]string)}, err
+	if err != nil {
+		return nil, err
+	}
+	table, err := programSymbols(program)
+	if err != nil {
+		return nil, fmt.Errorf("read the functions of %s: %w", program, err)
+	}
+	return &symbols{kernel: kernel, program: table}, nil
+}
+
+// programSymbols reads the table that Go's runtime has for its stack traces. A stripped program has that, too.
+func programSymbols(path string) (*gosym.Table, error) {
+	f, err := elf.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	lines, text := f.Section(".gopclntab"), f.Section(".text")
+	if lines == nil || text == nil {
+		return nil, errors.New("it is no Go program")
+	}
+	table, err := lines.Data()
+	if err != nil {
+		return nil, err
+	}
+	return gosym.NewTable(nil, gosym.NewLineTable(table, text.Addr))
 }
 
 // kernelSymbols are read once: there are some hundred thousand.
@@ -71,26 +98,6 @@ func (s *symbols) ofKernel(address uint64) string {
 	return s.kernel[i].name
 }
 
-// ofProgram are the functions at an address of this program, the innermost first: several, where some have no code of their own.
-func (s *symbols) ofProgram(address uint64) []string {
-	if names, ok := s.known[address]; ok {
-		return names
-	}
-	var names []string
-	frames := runtime.CallersFrames([]uintptr{uintptr(address)})
-	for {
-		f, more := frames.Next()
-		if f.Function != "" {
-			names = append(names, strings.TrimPrefix(f.Function, modulePrefix))
-		}
-		if !more {
-			break
-		}
-	}
-	s.known[address] = names
-	return names
-}
-
 // modulePrefix is what the names of our own functions begin with. They are told without it.
 const modulePrefix = "github.com/pollux-ha/pollux/"
 
@@ -104,10 +111,12 @@ func (s *symbols) stack(one sample, ours bool) []string {
 		for i, address := range one.user {
 			// An address on the stack is where a function goes on after a call, and so is that of a system call. Only the innermost
 			// one of a sample outside of the kernel is that of the instruction itself.
-			if i == 0 && len(one.kernel) == 0 {
-				address++
+			if i > 0 || len(one.kernel) > 0 {
+				address--
 			}
-			names = append(names, s.ofProgram(address)...)
+			if f := s.program.PCToFunc(address); f != nil {
+				names = append(names, strings.TrimPrefix(f.Name, modulePrefix))
+			}
 		}
 	}
 	slices.Reverse(names)

@@ -19,6 +19,9 @@ const (
 	patience = 20 * time.Minute
 )
 
+// rowID is what the benchmark's reports call these figures.
+const rowID = "P2d"
+
 // server is what the guest serves, and its clients.
 type server interface {
 	// ask returns nil once the server answers.
@@ -32,8 +35,17 @@ type server interface {
 type measured struct {
 	name, unit string
 	target     float64 // of the ratio
+	requests   int     // of one measurement
 	// measure returns samples, in the unit.
 	measure func(ctx context.Context) ([]float64, error)
+}
+
+// load is the same, to be profiled.
+func (m measured) load() bench.Load {
+	return bench.Load{ID: rowID, Case: m.name, Run: func(ctx context.Context) (int, error) {
+		_, err := m.measure(ctx)
+		return m.requests, err
+	}}
 }
 
 // comparison is of one guest, alone and protected.
@@ -44,12 +56,15 @@ type comparison struct {
 	dir    string // the clients'
 	began  time.Time
 
+	results  *bench.Report
+	profiler *bench.Profiler // nil: nothing is profiled
+
 	solo, protected map[string][]float64 // by the case's name
 	epochs          map[string]map[string]bench.Phase
 }
 
 func newComparison(o options) *comparison {
-	return &comparison{options: o, began: time.Now(), solo: map[string][]float64{}, protected: map[string][]float64{}, epochs: map[string]map[string]bench.Phase{}}
+	return &comparison{options: o, began: time.Now(), results: bench.NewReport(""), solo: map[string][]float64{}, protected: map[string][]float64{}, epochs: map[string]map[string]bench.Phase{}}
 }
 
 func (c *comparison) tell(format string, a ...any) {
@@ -61,6 +76,11 @@ func (c *comparison) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer os.RemoveAll(c.dir)
+	if c.profile != "" {
+		if c.profiler, err = bench.NewProfiler(c.profile, c.results, c.tell); err != nil {
+			return err
+		}
+	}
 	if c.stage, err = demo.NewStageWith(ctx, demo.Options{NoGuest: true, Silence: silence, Patience: patience}, c.tell); err != nil {
 		return fmt.Errorf("set the cluster up: %w", err)
 	}
@@ -143,17 +163,22 @@ func (c *comparison) half(ctx context.Context, into map[string][]float64, protec
 			}
 			c.epochs[m.name] = bench.EpochsBetween(before, c.stage.Primary())
 		}
+		if c.profiler != nil && len(into[m.name]) == c.rounds {
+			if err := c.profiler.Take(ctx, c.stage, m.load(), protected); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
 func (c *comparison) report() error {
-	r := bench.NewReport("")
+	r := c.results
 	for _, m := range c.server.cases() {
 		if len(c.protected[m.name]) == 0 {
 			continue
 		}
-		row := bench.Compare("P2d", m.name, m.unit, c.protected[m.name], c.solo[m.name], m.target)
+		row := bench.Compare(rowID, m.name, m.unit, c.protected[m.name], c.solo[m.name], m.target)
 		row.Phases = c.epochs[m.name]
 		r.Rows = append(r.Rows, row)
 	}

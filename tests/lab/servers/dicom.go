@@ -28,8 +28,8 @@ type dicomServer struct {
 
 func (d *dicomServer) cases() []measured {
 	return []measured{
-		{"DICOM server, images stored", "images/s", imagesTarget, func(ctx context.Context) ([]float64, error) { return d.rate(d.store(ctx, d.images)) }},
-		{"DICOM server, images returned", "images/s", imagesTarget, func(ctx context.Context) ([]float64, error) { return d.rate(d.fetch(ctx)) }},
+		{"DICOM server, images stored", "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.store(ctx, d.images)) }},
+		{"DICOM server, images returned", "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.fetch(ctx)) }},
 	}
 }
 

@@ -26,6 +26,7 @@ func main() {
 	flag.BoolVar(&o.noDelay, "nodelay", false, serverDICOM+": client and server send small segments at once (TCP_NODELAY), as Debian's don't")
 	flag.IntVar(&o.transactions, "transactions", 2000, serverPostgres+": that many reading ones, and a quarter of it writing ones")
 	flag.StringVar(&o.only, "only", "", "measure only cases with this in their name")
+	flag.StringVar(&o.profile, "profile", "", "a directory for profiles, and for a budget of where the time goes")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM)
 	code, err := run(ctx, o)
@@ -38,8 +39,8 @@ func main() {
 
 // options say what is measured.
 type options struct {
-	server, cmdline, output, only string
-	rounds                        int
+	server, cmdline, output, only, profile string
+	rounds                                 int
 
 	images, side int
 	noDelay      bool

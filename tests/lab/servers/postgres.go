@@ -37,7 +37,7 @@ func (p *postgres) cases() []measured {
 	} {
 		for _, clients := range []int{1, 4, 16} {
 			all = append(all, measured{
-				fmt.Sprintf("PostgreSQL, %s, clients: %d", s.name, clients), "1/s", databaseTarget,
+				fmt.Sprintf("PostgreSQL, %s, clients: %d", s.name, clients), "1/s", databaseTarget, s.transactions,
 				func(ctx context.Context) ([]float64, error) { return p.bench(ctx, s.option, clients, s.transactions) },
 			})
 		}

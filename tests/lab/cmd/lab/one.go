@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,17 +53,9 @@ func runBench(ctx context.Context, args []string) error {
 		return err
 	}
 	files["/guest/vmlinuz"], files["/guest/initrd"] = kernel, initrd
-	args, wanted := resultOptions(args)
 	args = append([]string{"pollux", "bench", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", lab.Processor("").GuestCmdline()}, args...)
 	return lab.LoneCounted(ctx, files, say, func(m *emulator.Machine) error {
-		err := m.Run(ctx, emulator.Command{Argv: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
-		for _, r := range wanted {
-			if failed := r.fetch(ctx, m); failed != nil {
-				say("lab: %v", failed)
-				err = cmp.Or(err, failed)
-			}
-		}
-		return err
+		return runWithResults(ctx, m, args)
 	})
 }
 

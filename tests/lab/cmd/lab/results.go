@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,20 @@ import (
 // results is a directory of an emulated host with files that somebody wants on this machine.
 type results struct{ there, here string }
 
-// resultOptions has `pollux bench` write its files into directories of the host that it runs on, and says which they are.
+// runWithResults runs a program that measures, and fetches the files that its options ask for.
+func runWithResults(ctx context.Context, m *emulator.Machine, argv []string) error {
+	argv, wanted := resultOptions(argv)
+	err := m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+	for _, r := range wanted {
+		if failed := r.fetch(ctx, m); failed != nil {
+			say("lab: %v", failed)
+			err = cmp.Or(err, failed)
+		}
+	}
+	return err
+}
+
+// resultOptions has a program write its files into directories of the host that it runs on, and says which they are.
 func resultOptions(args []string) (inHost []string, wanted []results) {
 	for i := 0; i < len(args); i++ {
 		option, dir, joined := strings.Cut(args[i], "=")

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -44,8 +43,7 @@ func runServers(ctx context.Context, args []string) error {
 	}
 	say(countedClock)
 	return lab.LoneCountedWith(ctx, serversMemoryMiB, image.Disk, files, say, func(m *emulator.Machine) error {
-		argv := append([]string{"servers", "--server", args[0], "--cmdline", image.Cmdline}, args[1:]...)
-		return m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+		return runWithResults(ctx, m, append([]string{"servers", "--server", args[0], "--cmdline", image.Cmdline}, args[1:]...))
 	})
 }
 
