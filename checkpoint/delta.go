@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 )
 
 // A word-run delta turns one buffer into another of the same length. It is a list of runs
@@ -13,6 +14,7 @@ import (
 // count 0 only skips. Words after the last run stay.
 const (
 	wordBytes = 8
+	runHeader = 2
 	maxRun    = 255
 	// maxPageDelta is the longest delta of a page that is worth more than the page itself.
 	maxPageDelta = PageSize / 2
@@ -40,38 +42,55 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 	if changed*wordBytes > limit {
 		return dst, false
 	}
+	// At worst each word is a run of its own.
+	dst = slices.Grow(dst, changed*(runHeader+wordBytes)+(len(new)/wordBytes/maxRun+1)*runHeader)
+	room, n := dst[start:cap(dst)], 0
 	next := 0 // first word that no run covers yet
 	for i, b := range set {
 		for b != 0 {
 			first := bits.TrailingZeros64(b)
-			count := bits.TrailingZeros64(^(b >> first))
-			b = b >> (first + count) << (first + count)
+			count := bits.TrailingZeros64(^(b >> (first & 63)))
+			b &= b + 1<<(first&63) // the carry clears the run
 			at := i*blockWords + first
 			skip := at - next
 			for ; skip > maxRun; skip -= maxRun {
-				dst = append(dst, maxRun, 0)
+				room[n], room[n+1] = maxRun, 0
+				n += runHeader
 			}
 			next = at + count
-			dst = append(dst, byte(skip), byte(count))
-			dst = append(dst, new[at*wordBytes:next*wordBytes]...)
-		}
-		if len(dst)-start > limit {
-			return dst[:start], false
+			run := room[n : n+runHeader+wordBytes]
+			run[0], run[1] = byte(skip), byte(count)
+			if count == 1 { // most are, and a call of copy takes several times as long as the word
+				*(*[wordBytes]byte)(run[runHeader:]) = [wordBytes]byte(new[at*wordBytes:])
+			} else {
+				copy(room[n+runHeader:], new[at*wordBytes:next*wordBytes])
+			}
+			n += runHeader + count*wordBytes
 		}
 	}
-	return dst, true
+	if n > limit {
+		return dst, false
+	}
+	return dst[:start+n], true
 }
 
 // applyDelta changes buf, which holds the old content, into the new one.
 func applyDelta(buf, delta []byte) error {
 	at := 0
 	for len(delta) > 0 {
-		if len(delta) < 2 {
+		if len(delta) >= runHeader+wordBytes && delta[1] == 1 { // as most are
+			if word := at + int(delta[0])*wordBytes; word+wordBytes <= len(buf) {
+				*(*[wordBytes]byte)(buf[word:]) = [wordBytes]byte(delta[runHeader:])
+				at, delta = word+wordBytes, delta[runHeader+wordBytes:]
+				continue
+			}
+		}
+		if len(delta) < runHeader {
 			return fmt.Errorf("%w: delta ends inside a run header", ErrCorrupt)
 		}
 		at += int(delta[0]) * wordBytes
 		n := int(delta[1]) * wordBytes
-		delta = delta[2:]
+		delta = delta[runHeader:]
 		if n > len(delta) || at+n > len(buf) {
 			return fmt.Errorf("%w: delta run of %d bytes at %d leaves its buffer", ErrCorrupt, n, at)
 		}

@@ -52,3 +52,20 @@ func BenchmarkEncode(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkDelta makes and applies the change of a page as a kernel or a database leaves it: counters and pointers, far from each other.
+func BenchmarkDelta(b *testing.B) {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	old, new := make([]byte, PageSize), make([]byte, PageSize)
+	for range 20 {
+		at := rnd.IntN(PageSize - 2*wordBytes)
+		new[at], new[at+rnd.IntN(4)] = 1, 1
+	}
+	page, room := make([]byte, PageSize), make([]byte, 0, PageSize)
+	for b.Loop() {
+		delta, _ := appendDelta(room, old, new, maxPageDelta)
+		if err := applyDelta(page, delta); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
