@@ -30,7 +30,11 @@ func (pr *Profiler) writeBudgets() error {
 // write writes where a request's time goes.
 func (p *profiled) write(w io.Writer) {
 	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
-	fmt.Fprintf(w, "\n%s, %s: microseconds of a request, by cause\n\n", p.ID, p.Case)
+	unit := "request"
+	if p.Steady {
+		unit = "millisecond"
+	}
+	fmt.Fprintf(w, "\n%s, %s: microseconds of a %s, by cause\n\n", p.ID, p.Case, unit)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "protected\tof that kernel\talone\tmore\t")
 	line := func(name string, with, without profile.Cost) {
@@ -59,16 +63,16 @@ func (p *profiled) write(w io.Writer) {
 	t.Flush()
 	if protected.epochs > 0 {
 		epochs := protected.epochs * float64(protected.requests)
-		fmt.Fprintf(w, "\nAn epoch has %.1f requests. Of its dirty pages %.1f were sent as changes, %.1f whole, %.1f as zero, and %.1f were unchanged.\n",
-			1/protected.epochs, float64(protected.pages.Delta)/epochs, float64(protected.pages.Whole)/epochs, float64(protected.pages.Zero)/epochs, float64(protected.pages.Unchanged)/epochs)
-		fmt.Fprintf(w, "%.0f bytes went to the other host for each request.\n", protected.bytes)
+		fmt.Fprintf(w, "\nAn epoch has %.1f %ss. Of its dirty pages %.1f were sent as changes, %.1f whole, %.1f as zero, and %.1f were unchanged.\n",
+			1/protected.epochs, unit, float64(protected.pages.Delta)/epochs, float64(protected.pages.Whole)/epochs, float64(protected.pages.Zero)/epochs, float64(protected.pages.Unchanged)/epochs)
+		fmt.Fprintf(w, "%.0f bytes went to the other host for each %s.\n", protected.bytes, unit)
 	}
 	for _, of := range []struct {
 		state string
 		*spent
 	}{{"protected", protected}, {"alone", alone}} {
 		if len(of.kvm) > 0 {
-			fmt.Fprintf(w, "\nKVM's counters, for 100 requests, %s: %s.\n", of.state, listed(of.kvm))
+			fmt.Fprintf(w, "\nKVM's counters, for 100 %ss, %s: %s.\n", unit, of.state, listed(of.kvm))
 		}
 	}
 }

@@ -35,8 +35,8 @@ func TestBudgetAsText(t *testing.T) {
 	golden(t, "budget.txt", b.Bytes())
 }
 
-func TestProfileNeedsRequests(t *testing.T) {
-	for only, good := range map[string]bool{"P1": false, "P2a": false, "P2": true, "P3": true} {
+func TestProfileNeedsARowThatHasOne(t *testing.T) {
+	for only, good := range map[string]bool{"P1": false, "P10": false, "P2a": true, "P2": true, "P3": true} {
 		if err := (Options{Only: []string{only}, Profile: "there"}).Check(); (err == nil) != good {
 			t.Errorf("%s: %v", only, err)
 		}

@@ -24,6 +24,10 @@ func (p *burning) half(ctx context.Context, s *stage, protected bool) error {
 	return err
 }
 
+func (p *burning) loads(s *stage) []Load {
+	return []Load{s.steady("P2a", "computing", time.Second, computing)}
+}
+
 func (p *burning) rows() []Row {
 	const name = "computing, small working set"
 	r := p.rate.wall.row("P2a", name, "iterations/s").toReach(burnTarget).

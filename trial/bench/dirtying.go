@@ -16,6 +16,8 @@ const (
 	dirtyBytes  = 200    // changed in each
 )
 
+var writing = labour{begin: []string{"LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)}, end: []string{"LEDGER.DIRTY", "0", "0"}}
+
 // dirtying is P2c: the guest writes to many pages and computes in what time is left.
 type dirtying struct {
 	b      *bench
@@ -30,11 +32,11 @@ func newDirtying(b *bench, t *tape) probe {
 }
 
 func (p *dirtying) half(ctx context.Context, s *stage, protected bool) (err error) {
-	if _, err := s.order("LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)); err != nil {
+	if _, err := s.order(writing.begin...); err != nil {
 		return err
 	}
 	defer func() {
-		if _, e := s.order("LEDGER.DIRTY", "0", "0"); err == nil {
+		if _, e := s.order(writing.end...); err == nil {
 			err = e
 		}
 	}()
@@ -55,6 +57,10 @@ func (p *dirtying) half(ctx context.Context, s *stage, protected bool) (err erro
 	}
 	p.last = s.epochs()
 	return nil
+}
+
+func (p *dirtying) loads(s *stage) []Load {
+	return []Load{s.steady("P2c", "writing to pages", time.Second, writing, computing)}
 }
 
 func (p *dirtying) rows() []Row {

@@ -21,6 +21,8 @@ const (
 	cacheMost = link.DefaultCachePages * memory.PageSize / mebi
 
 	loadLasts = 3 * time.Second
+	// So many requests of so many bytes are more than a process has in use: its garbage is collected before they are through.
+	garbageRequests, garbageBytes = 4000, 16 << 10
 )
 
 // footprint is what a process has in memory, in MiB.
@@ -98,7 +100,7 @@ func (b *bench) footprint(ctx context.Context) error {
 func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 	var primary, replica, alone footprints
 	defer func() {
-		const about = "what the process has in memory for itself: without the guest's memory, and without the program's file, which all processes of a host share; the guest has just written %d pages a second for %s, again and again to the same quarter of its memory. " +
+		const about = "what the process has in memory for itself: without the guest's memory, and without the program's file, which all processes of a host share; the guest has just stored 64 MB that clients sent, and written %d pages a second for %s, again and again to the same quarter of its memory. " +
 			"The baseline is a guest that runs alone, and was protected before"
 		b.add(primary.row("the primary's process beside the guest's memory").atMost(ownTarget+cacheMost).beside(alone.own.median()).
 			noted(about+". Of the target, %d MiB are for what has been sent last, which the next changes are compared with", dirtyRate, loadLasts, cacheMost))
@@ -130,7 +132,7 @@ func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 // stagedMost is an epoch of as many pages as end one, in MiB.
 const stagedMost = 16
 
-// loaded has the guest write to its memory, and looks at processes meanwhile and afterwards.
+// loaded has the guest serve clients and write to its memory, and looks at processes meanwhile and afterwards.
 func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error {
 	look := func(underLoad bool) error {
 		for host, f := range of {
@@ -140,7 +142,11 @@ func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error
 		}
 		return nil
 	}
-	if _, err := s.order("LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)); err != nil {
+	// Each leaves garbage, which takes memory until it is collected.
+	if _, err := demo.RedisRate(ctx, s.Lab, garbageRequests, "SET", "-t", "SET", "-d", fmt.Sprint(garbageBytes)); err != nil {
+		return err
+	}
+	if _, err := s.order(writing.begin...); err != nil {
 		return err
 	}
 	for range int(loadLasts / time.Second) {
@@ -151,7 +157,7 @@ func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error
 			return err
 		}
 	}
-	if _, err := s.order("LEDGER.DIRTY", "0", "0"); err != nil {
+	if _, err := s.order(writing.end...); err != nil {
 		return err
 	}
 	if err := wait(ctx, time.Second); err != nil {

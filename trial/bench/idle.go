@@ -141,6 +141,8 @@ func (p *idling) add(before, now usage, protected bool) {
 	}
 }
 
+func (p *idling) loads(s *stage) []Load { return []Load{s.steady("P7", "idle", idleStretch)} }
+
 func (p *idling) rows() []Row {
 	const core = "% of a core"
 	cpu := row("P7", "idle guest, processor time of its processes on both hosts", core, *p.cpu.protected).atMost(idleCPUTarget).beside(p.cpu.solo.median()).

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,7 +15,7 @@ type Options struct {
 	Only     []string // keys of Metrics, or ids such as P4; none: all
 	Quick    bool     // take fewer samples
 	Stock    Stock    // the guest of P6; without a kernel its rows are left out
-	Profile  string   // a directory for profiles of P2b and P3; empty: none are taken
+	Profile  string   // a directory for profiles; empty: none are taken
 	Version  string   // of the program, for the report
 	Progress io.Writer
 }
@@ -34,8 +35,8 @@ func Metrics() (all [][2]string) {
 // Check says what is wrong with the options.
 func (o Options) Check() error {
 	what, err := o.metrics()
-	if err == nil && o.Profile != "" && !slices.ContainsFunc(what, func(m metric) bool { return m.id == servingID || m.id == askingID }) {
-		return fmt.Errorf("only %s and %s have profiles, and neither is measured", servingID, askingID)
+	if err == nil && o.Profile != "" && !slices.ContainsFunc(what, func(m metric) bool { return slices.Contains(profiledIDs, m.id) }) {
+		return fmt.Errorf("only %s have profiles, and none of them is measured", strings.Join(profiledIDs, ", "))
 	}
 	return err
 }

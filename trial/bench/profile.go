@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,11 +21,31 @@ import (
 // sampleEvery is the time between two samples of a processor. A sample takes some microseconds.
 const sampleEvery = 250 * time.Microsecond
 
+// profiledIDs are the rows whose probes have loads.
+var profiledIDs = []string{"P2a", servingID, "P2c", askingID, "P7"}
+
 // Load is what clients put on the guest, to be looked at more closely.
 type Load struct {
 	ID, Case string // of its row
 	Own      bool   // this process is the client
+	Steady   bool   // nobody asks the guest anything: a millisecond counts as a request
 	Run      func(ctx context.Context) (requests int, err error)
+}
+
+// steady is the load of a guest that works by itself for a while, or does nothing.
+func (s *stage) steady(id, name string, d time.Duration, work ...labour) Load {
+	return Load{ID: id, Case: name, Steady: true, Run: func(ctx context.Context) (n int, err error) {
+		for _, w := range work {
+			if _, err := s.order(w.begin...); err != nil {
+				return 0, err
+			}
+			defer func() {
+				_, failed := s.order(w.end...)
+				err = cmp.Or(err, failed)
+			}()
+		}
+		return int(d.Milliseconds()), wait(ctx, d)
+	}}
 }
 
 // loader is a probe with loads of which the time can be divided by cause.
