@@ -4,46 +4,38 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
-// The garbage collector begins later, and the room for that takes no memory. What other tests of this process take would count too, so
+// A process has about as much garbage when it uses little as when it uses much. What other tests of this process take would count too, so
 // this one has a process of its own.
-func TestHeapRoom(t *testing.T) {
-	const own = "POLLUX_HEAP_ROOM"
+func TestGarbageIsBounded(t *testing.T) {
+	const own = "POLLUX_GARBAGE"
 	if os.Getenv(own) == "" {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestHeapRoom$", "-test.v")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestGarbageIsBounded$", "-test.v")
 		cmd.Env = append(os.Environ(), own+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestHeapRoom") {
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestGarbageIsBounded") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		return
 	}
-	before := resident(t)
-	heapRoom()
-	runtime.GC()
-	if taken := resident(t) - before; taken > heapRoomBytes/2 {
-		t.Errorf("it takes %d bytes", taken)
+	boundGarbage()
+	for _, used := range []int{0, 100 << 20, 0} {
+		kept := make([]byte, used)
+		for deadline := time.Now().Add(time.Minute); ; {
+			runtime.GC()
+			var m runtime.MemStats
+			runtime.ReadMemStats(&m)
+			room := int64(m.NextGC - m.HeapAlloc)
+			if room > garbageBytes/2 && room < garbageBytes*3/2 {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("with %d bytes in use the collector begins after %d more", m.HeapAlloc, room)
+			}
+		}
+		runtime.KeepAlive(kept)
 	}
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	if m.NextGC < 2*heapRoomBytes {
-		t.Errorf("the collector begins at %d bytes", m.NextGC)
-	}
-}
-
-// resident is how many bytes of memory this process takes.
-func resident(t *testing.T) int {
-	t.Helper()
-	b, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages, err := strconv.Atoi(strings.Fields(string(b))[1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pages * os.Getpagesize()
 }

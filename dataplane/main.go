@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -34,7 +33,7 @@ func Main(path string) (int, error) {
 	// there already.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
 	_, _ = unix.Setsid()
-	heapRoom()
+	boundGarbage()
 	log, err := newLog(cfg)
 	if err != nil {
 		return link.ExitFailed, err
@@ -70,13 +69,6 @@ func Main(path string) (int, error) {
 	}
 	return code, nil
 }
-
-// heapRoom makes the garbage collector begin later. It begins when as much has come together as is in use, and a replica uses so little
-// that it would be searched for garbage many times a second. What is returned here counts as in use, and takes no memory, because nobody
-// writes to it.
-var heapRoom = sync.OnceValue(func() []byte { return make([]byte, heapRoomBytes) })
-
-const heapRoomBytes = 16 << 20
 
 // logLimit bounds the process's log on standard error, in bytes.
 const logLimit = 1 << 20

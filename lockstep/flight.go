@@ -31,9 +31,10 @@ type flight struct {
 	free   []*vmm.Capture
 }
 
-// capture returns memory for the next epoch.
+// capture returns memory for the next epoch: the largest that is free.
 func (f *flight) capture() *vmm.Capture {
 	if n := len(f.free); n > 0 {
+		slices.SortStableFunc(f.free, func(a, b *vmm.Capture) int { return cap(a.Data) - cap(b.Data) })
 		c := f.free[n-1]
 		f.free = f.free[:n-1]
 		return c
@@ -86,13 +87,17 @@ func (f *flight) drop() {
 // missing is how many captures there is no memory for, of as many as can be in flight.
 func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.free) }
 
-// provide makes room for all epochs that can be in flight, outside of any pause.
+// provide makes room for all epochs that can be in flight, outside of any pause. Two get room for as many pages as end an epoch. Further ones
+// get a quarter: most guests have one only over a long link, where epochs are small. It grows for a guest that needs more.
 func (t *twin) provide() {
 	t.e.mu.Lock()
 	missing := t.flight.missing(t.cfg.InFlight)
 	t.e.mu.Unlock()
 	pages := min(t.cfg.DirtyBudget, t.cfg.Machine.RAM().Pages())
-	for range missing {
+	for n := range missing {
+		if n == 2 {
+			pages /= 4
+		}
 		c := vmm.NewCapture(pages)
 		t.e.mu.Lock()
 		t.flight.giveBack(c)

@@ -62,3 +62,14 @@ func TestIncomingHasALimit(t *testing.T) {
 		t.Error("a frame is kept that can't be forwarded")
 	}
 }
+
+// Small memory would have to grow in a pause, while large memory lies idle.
+func TestEpochsGetTheLargestMemory(t *testing.T) {
+	var f flight
+	large := vmm.NewCapture(8)
+	f.giveBack(large)
+	f.giveBack(vmm.NewCapture(2))
+	if f.capture() != large {
+		t.Error("the epoch gets the small one")
+	}
+}
