@@ -65,3 +65,40 @@ func TestEpochsGatherReplies(t *testing.T) {
 		})
 	}
 }
+
+// Requests that come while replies are gathered reach the replica together when that ends, also if the guest answers none of them.
+func TestRequestsAreForwardedWhenGatheringEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, 0)
+		b.e.cfg.OneProcessor = true
+		b.protect()
+		b.quiet()
+		b.e.mu.Lock()
+		for range 50 {
+			b.e.epochs.Acknowledged(time.Millisecond, 0)
+		}
+		b.e.gather()
+		b.e.mu.Unlock()
+		forwarded := func() (frames int) {
+			synctest.Wait()
+			b.r.get(func() { frames = len(b.r.recv) })
+			return frames
+		}
+		b.m.guest(func() { b.m.receive(0, []byte("request")) })
+		if n := forwarded(); n != 0 {
+			t.Errorf("%d requests went by themselves", n)
+		}
+		time.Sleep(time.Millisecond)
+		if n := forwarded(); n != 1 {
+			t.Errorf("%d requests have gone at its end", n)
+		}
+		b.e.mu.Lock()
+		b.e.gather()
+		b.e.mu.Unlock()
+		b.m.guest(func() { b.m.receive(0, make([]byte, forwardBytes/2)); b.m.receive(0, make([]byte, forwardBytes/2)) })
+		if n := forwarded(); n != 3 {
+			t.Errorf("%d frames have gone, and large ones wait", n)
+		}
+		b.close()
+	})
+}

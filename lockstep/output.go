@@ -76,14 +76,18 @@ func callAfter(t **time.Timer, d time.Duration, f func()) {
 
 // gather lets those go on first who get replies now. e.mu is held.
 func (e *Engine) gather() {
-	callAfter(&e.gathering, e.epochs.Gather(), e.gathered)
+	callAfter(&e.gathering, e.epochs.Gather(e.cfg.Now()), e.gatherOn)
 }
 
-func (e *Engine) gathered() {
+func (e *Engine) gatherOn() {
 	e.mu.Lock()
 	defer e.unlock()
-	e.epochs.Gathered()
+	if more := e.epochs.GatherOn(e.cfg.Now()); more > 0 {
+		callAfter(&e.gathering, more, e.gatherOn)
+		return
+	}
 	e.kick()
+	e.forward()
 }
 
 func (e *Engine) patienceOver() {
