@@ -28,7 +28,7 @@ func (b bare) command(ctx context.Context, argv ...string) *exec.Cmd {
 func TestDemoOfAProgramAlone(t *testing.T) {
 	Need(t)
 	ctx := t.Context()
-	program, err := program(ctx)
+	program, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func bootFromDisk(t *testing.T, cpus int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := program(ctx)
+	pollux, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := program(ctx)
+	pollux, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func TestDebianInstaller(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	pollux, err := program(ctx)
+	pollux, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -157,7 +157,7 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 		return nil, err
 	}
 	if l.options.Pollux == "" && !l.options.Bare {
-		if l.options.Pollux, err = program(ctx); err != nil {
+		if l.options.Pollux, err = Program(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -179,8 +179,8 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 	return l, nil
 }
 
-// program is the one under test.
-func program(ctx context.Context) (string, error) {
+// Program is the one under test.
+func Program(ctx context.Context) (string, error) {
 	if p := os.Getenv(ProgramVariable); p != "" {
 		return p, nil
 	}

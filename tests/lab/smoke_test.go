@@ -68,7 +68,7 @@ func smoke(t *testing.T, cpus int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := program(ctx)
+	pollux, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

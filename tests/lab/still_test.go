@@ -30,7 +30,7 @@ func TestGuestAnswersWhileItBecomesProtected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := program(ctx)
+	pollux, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
 
 // withPrograms are pollux and the programs of this machine's that it has; it must have those that are needed.
 func withPrograms(ctx context.Context, needed ...string) (map[string]string, error) {
-	pollux, err := parts.Program(ctx, "./cmd/pollux")
+	pollux, err := lab.Program(ctx)
 	if err != nil {
 		return nil, err
 	}

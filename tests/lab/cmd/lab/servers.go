@@ -33,10 +33,11 @@ func runServers(ctx context.Context, args []string) error {
 		return err
 	}
 	files := map[string]string{"/guest/vmlinuz": image.Kernel, "/guest/initrd": image.Initrd}
-	for name, source := range map[string]string{"/bin/pollux": "./cmd/pollux", "/bin/servers": "./tests/lab/servers"} {
-		if files[name], err = parts.Program(ctx, source); err != nil {
-			return err
-		}
+	if files["/bin/pollux"], err = lab.Program(ctx); err != nil {
+		return err
+	}
+	if files["/bin/servers"], err = parts.Program(ctx, "./tests/lab/servers"); err != nil {
+		return err
 	}
 	if err := addTools(ctx, files, tools.Dir, "/usr/bin/echoscu", "/usr/bin/storescu", "/usr/bin/getscu", "/usr/lib/postgresql/15/bin/pgbench", "/usr/sbin/dnsmasq"); err != nil {
 		return err
