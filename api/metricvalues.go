@@ -38,6 +38,8 @@ func (e *exposition) cluster(v view) {
 		e.yes("pollux_guest_wanted", g.Desired == pact.DesiredRunning, g.Name)
 		e.yes("pollux_guest_running", runs(g.State), g.Name)
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
+		e.backups(g.Name, g.Backups)
+		e.drills(g.Name, g.Drill)
 	}
 	for _, g := range v.Readiness.Guests {
 		e.yes("pollux_guest_ready", g.Ready, g.Name)
@@ -50,7 +52,7 @@ func (e *exposition) cluster(v view) {
 // runs says whether a host runs a guest in that state.
 func runs(state string) bool {
 	switch state {
-	case health.Stopped, health.Starting, health.Down, health.Lost, health.Unknown:
+	case health.Stopped, health.Suspending, health.Suspended, health.Starting, health.Down, health.Lost, health.Unknown:
 		return false
 	}
 	return true

@@ -21,6 +21,11 @@ var seen = map[string]string{
 		alarms.Acknowledgement: By Note
 		alarms.Alarm: Because Code Guest Host ID Manual Remedy Severity Subject Text
 		alert.Settings: Authentication CA Certificate ClientID Encryption Format From Guests Hours Kind Name Scope Security Server Severities Site Template To TokenURL User Zone
+		backupplan.Backup: Directory Host
+		backupplan.Failure: Error Host
+		backupplan.Plan: Directory Host When Zone
+		backupplan.Running: Host
+		backupplan.Status: Undeleted
 		console.Account: Session
 		console.CPU: Brand Features Kernel Level MSRList Microcode Policy Problem Vendor XCR0
 		console.CertificateTimes: Serial
@@ -45,6 +50,9 @@ var seen = map[string]string{
 		coverage.Mark: Kind Text
 		coverage.Story: Guest Sentences State
 		coverage.Span: Primary Replica State Text
+		drill.Plan: Schedule Zone
+		drill.Request: Address From Probes
+		drill.Result: Host ID Reason State
 		health.Reason: Code Host Remedy Text
 		link.DiskHealth: Reason
 		link.Backup: Error Note Path
@@ -60,10 +68,12 @@ var seen = map[string]string{
 		pact.DiskCopy: Host
 		pact.DiskSpec: Serial
 		pact.Identity: BIOSDate BIOSVendor BIOSVersion BoardAsset BoardManufacturer BoardProduct BoardSerial BoardVersion ChassisAsset ChassisManufacturer ChassisSKU ChassisSerial ChassisVersion Family Manufacturer Product SKU Serial UUID Version
+		pact.LostImage: Host Reason
 		pact.NetSpec: Bridge MAC
 		pact.Out: By Host Kind Reason
 		pact.Party: Host
 		pact.Spec: Clock Firmware Hosts Initrd Kernel OnPanic StartAfter
+		pact.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power
 		hostinfo.Fencing: When
 		hostinfo.FenceReport: Guest Host Stage
@@ -77,6 +87,7 @@ var seen = map[string]string{
 		alarms.Alarm: Detail
 		console.DeliveryFailure: Error
 		console.GuestConsole: Text
+		drill.Result: Said
 		pact.Spec: Cmdline
 		hostinfo.FenceDevice: Error
 		hostinfo.FenceReport: Detail`,

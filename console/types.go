@@ -159,7 +159,7 @@ type Guest struct {
 	CurrentDisk string `json:"current_disk"`
 	// State is one word for people and scripts: "stopped", "starting", "solo", "syncing", "protected", "unprotected" (it is mirrored, and a
 	// takeover would fail now), "deciding", "switching", "stopping", "down" (it should run, and nobody runs it), "lost" (the same, and nobody may
-	// start it) or "unknown" (the asked member reaches neither a majority nor anybody who runs it).
+	// start it), "suspending", "suspended" or "unknown" (the asked member reaches neither a majority nor anybody who runs it).
 	State string `json:"state"`
 	// Detail says what it waits for.
 	Detail string `json:"detail,omitempty"`
@@ -171,6 +171,10 @@ type Guest struct {
 	Assignment pact.Assignment `json:"assignment"`
 	// Objective is how long it may be unprotected or down in a month; missing where it has none.
 	Objective *Objective `json:"objective,omitempty"`
+	// Backups are its plan, its last good backup and the one under way; missing where it has none of them.
+	Backups *Backups `json:"backups,omitempty"`
+	// Drill is what has come of its drills, and their plan; missing where it has neither.
+	Drill *DrillStatus `json:"drill,omitempty"`
 	// CPU is the processor that the guest sees; missing where it sees whatever its host has.
 	CPU *CPU `json:"cpu,omitempty"`
 	// Processes are the data-plane processes on all hosts that answered.

@@ -31,7 +31,7 @@ func (p *process) hello() []link.Message {
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderType, link.OrderBackup, link.BackupStreams}
+	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -107,7 +107,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	var err error
 	switch {
-	case o.Kind == link.OrderKill:
+	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop:
 		p.events.Note(audit.Operator, detail) // stopping never waits for the log
 	case !o.Again:
 		err = log(audit.Operator, detail)
@@ -121,7 +121,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	e := p.roles.Engine()
 	if e == nil && (o.Kind == link.OrderSwitchover || o.Kind == link.OrderPowerButton || o.Kind == link.OrderKill || o.Kind == link.OrderBalloon ||
-		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease) {
+		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease || o.Kind == link.OrderSuspend) {
 		p.roles.Refused(o.Kind + ": the guest does not run here")
 		p.writesNothing(o, errNotHere.Error())
 		return
@@ -138,6 +138,14 @@ func (p *process) follow(o link.Order, file *os.File) {
 		file = nil
 	case link.OrderBackup:
 		p.backUp(o, file)
+		file = nil
+	case link.OrderSuspend:
+		p.events.Note(audit.GuestStop, map[string]any{"reason": "it is suspended", "suspended": true})
+		e.Suspend()
+	case link.OrderBackupStop:
+		p.backups.stop()
+	case link.OrderFork:
+		p.serveFork(o.Fork, file)
 		file = nil
 	case link.OrderKill:
 		e.Kill("by order")
@@ -283,6 +291,7 @@ func (p *process) status() link.Status {
 	p.tellLife(&s)
 	p.backups.tell(&s)
 	p.tellFreeze(&s)
+	p.saved.tell(&s)
 	if s.TimingsUs == nil {
 		s.TimingsUs = map[string]link.Summary{}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
@@ -30,6 +31,7 @@ type Disks interface {
 	Look(disk int, offset int64, n int) (wait func() ([]byte, error))
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
 	Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
+	Freeze(keep func(disk int, offset, n int64) bool) (wait func() error)
 	Base() checkpoint.BaseID
 	TakeBase(checkpoint.BaseID) bool
 }
@@ -53,6 +55,8 @@ type Handler interface {
 	// TakeReplica stops what is left of the primary that this process was, and returns the image as of
 	// the final epoch.
 	TakeReplica(pact.Assignment) (*Image, error)
+	// Suspended saves the guest's memory and state before End: the image, or what the primary that this process is has stood still with.
+	Suspended(pact.Term, *Image) error
 	// End stops everything that still runs, drops what is held, and drains the disks.
 	End(how core.Ending, why string)
 }
@@ -95,6 +99,7 @@ type Side struct {
 	silence *fencing.Silence
 	// streamHeard is when the accepted stream last gave a sign of life.
 	streamHeard atomic.Int64
+	fork        atomic.Pointer[fork.Origin] // nil: there is none
 
 	mu       sync.Mutex
 	core     *core.Core
@@ -103,6 +108,7 @@ type Side struct {
 	again    *time.Timer     // runs while there is a question to repeat
 	losing   map[uint32]bool // pages of the image that were lost, and that the session does not know of yet
 	image    *Image          // used by the one session that owns it, or by work
+	unsaved  error           // why core.Save has failed; used by work
 	closed   bool
 
 	work    chan func() // jobs that may take their time, in order
@@ -145,6 +151,7 @@ func (s *Side) Close() {
 		return
 	}
 	s.closed = true
+	s.dropFork(errNoReplica)
 	s.again.Stop()
 	for _, x := range s.sessions {
 		x.abort()
@@ -190,6 +197,7 @@ func (s *Side) step(e core.Event) {
 		s.idle.Broadcast() // a stream may wait for it
 	}
 	if after := s.core.State(); after != before {
+		s.dropFork(endOfFork(after))
 		s.log.Info("role", zap.String("from", string(before)), zap.String("to", string(after)))
 	}
 }
@@ -277,9 +285,17 @@ func (s *Side) do(a core.Action) {
 			}
 			s.image = image
 		})
+	case core.Save:
+		s.later(func() {
+			s.waitSessions(0)
+			s.unsaved = s.cfg.Handler.Suspended(a.Term, s.image)
+		})
 	case core.End:
 		s.later(func() {
 			s.waitSessions(0)
+			if s.unsaved != nil {
+				a.How, a.Why = core.EndFailed, "save the guest's memory: "+s.unsaved.Error()
+			}
 			s.cfg.Handler.End(a.How, a.Why)
 		})
 	}

@@ -30,13 +30,23 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/switchover":      doneTo("ehr-web", "switchover", nil),
 	"POST /api/v1/guests/{name}/protect":         doneTo("alone", "protect", nil),
 	"POST /api/v1/guests/{name}/renew":           doneTo("ehr-web", "renew", nil),
+	"POST /api/v1/guests/{name}/suspend":         doneTo("ehr-web", "suspend", url.Values{"name": {"ehr-web"}}),
+	"POST /api/v1/guests/{name}/resume":          doneTo("asleep", "resume", nil),
+	"POST /api/v1/guests/{name}/discard-memory":  doneTo("asleep", "discard-memory", url.Values{"name": {"asleep"}}),
 	"POST /api/v1/guests/{name}/reset":           doneTo("ehr-web", "reset", url.Values{"name": {"ehr-web"}}),
 	"POST /api/v1/guests/{name}/dump":            doneTo("crashed", "dump", url.Values{"path": {"/srv/dump"}}),
 	"POST /api/v1/guests/{name}/fault":           doneTo("ehr-web", "fault", url.Values{"name": {"ehr-web"}}),
 	"POST /api/v1/guests/{name}/console":         {"/guests/ehr-web/console/keys", nil, "/guests/ehr-web", `href="/guests/ehr-web/console"`},
 	"POST /api/v1/guests/{name}/agent":           doneTo("ehr-web", "agent", url.Values{"command": {"ping"}}),
 	"POST /api/v1/guests/{name}/balloon":         doneTo("ehr-web", "balloon", url.Values{"memory": {"512"}}),
+	"POST /api/v1/guests/{name}/drill":           doneTo("ehr-web", "drill", url.Values{"address": {"10.0.0.5/24"}, "probes": {"tcp:443"}}),
+	"POST /api/v1/guests/{name}/stop-drill":      doneTo("ehr-db", "stop-drill", nil),
+	"POST /api/v1/guests/{name}/drill-plan":      doneTo("ehr-web", "drill-plan", nil),
 	"POST /api/v1/guests/{name}/backup":          doneTo("ehr-web", "backup", url.Values{"directory": {"/srv/backup"}}),
+	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", planForm),
+	"DELETE /api/v1/guests/{name}/backup-plan":   doneTo("ehr-web", "no-backup-plan", nil),
+	"POST /api/v1/guests/{name}/backup-run":      doneTo("ehr-web", "backup-run", nil),
+	"POST /api/v1/guests/{name}/backup-stop":     doneTo("ehr-db", "backup-stop", nil),
 	"POST /api/v1/guests/{name}/hardware":        doneTo("reports", "hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "disks": {"1024, 0.5"}}),
 	"POST /api/v1/guests/{name}/cpu":             doneTo("reports", "cpu", url.Values{"policy": {"pair"}}),
 	"POST /api/v1/guests/{name}/on-slow-replica": doneTo("ehr-web", "on-slow-replica", url.Values{"milliseconds": {"0"}}),
@@ -119,6 +129,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 		site.Set("/guests/crashed", crashed)
+		site.Set("/guests/asleep", asleep)
 		w := New(site, nil)
 		answer := post(w, g.post, g.fields)
 		meant := http.NewServeMux()

@@ -89,6 +89,8 @@ type Order struct {
 	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
+
+	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
 }
 
 // Hello introduces a process.
@@ -194,6 +196,9 @@ type Status struct {
 	Dump *Dump  `json:"dump,omitempty"` // the last one that was ordered; nil: none
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
+
+	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
+	Memory *Memory `json:"memory,omitempty"`
 
 	// Timings are the last epochs' and the last takeover's phases in microseconds, by name:
 	// "stop", "harvest", "copy", "state", "clear", "resume", "pause", "encode", "send", "ack", "heal";

@@ -40,6 +40,9 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		refused = change(&a, cmd, s.floor)
 	}
 	if refused == "" {
+		if a.Suspended.Term != a.Term { // whatever has raised the term, the saved memory is of the time before
+			a.Suspended = Suspension{}
+		}
 		g.Assignment = a
 	}
 	if remembered(cmd.Kind) {
@@ -115,6 +118,16 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return setCDROM(a, cmd)
 	case SetHardware:
 		return setHardware(a, cmd)
+	case Suspend:
+		return a.CanSuspend()
+	case Saved:
+		return saved(a, cmd)
+	case ImageLost:
+		return imageLost(a, cmd)
+	case Resume:
+		return wantResumed(a, cmd)
+	case Discard:
+		return discard(a)
 	case Start:
 		return start(a, cmd, floor)
 	case Stop:

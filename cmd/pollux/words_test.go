@@ -57,7 +57,13 @@ var commandLines = map[string]string{
 	"fence status":          "",
 	"fence test":            "ehr",
 	"guest agent":           "ehr info",
+	"backup list":           "",
+	"backup plan remove":    "ehr",
+	"backup plan run":       "ehr --dry-run",
+	"backup plan set":       "ehr --to /srv --when SCHEDULE --zone UTC",
+	"backup stop":           "ehr",
 	"guest backup":          "ehr /srv --dry-run",
+	"guest drill":           "ehr --address 10.0.0.5/24 --probe tcp:443 --dry-run",
 	"guest balloon":         "ehr 64M",
 	"guest cdrom":           "ehr --eject",
 	"guest cpu":             "ehr --cpu host",
@@ -71,6 +77,9 @@ var commandLines = map[string]string{
 	"guest on-slow-replica": "ehr throttle",
 	"guest protect":         "ehr",
 	"guest renew":           "ehr",
+	"guest suspend":         "ehr",
+	"guest resume":          "ehr",
+	"guest discard-memory":  "ehr --yes",
 	"guest reset":           "ehr --yes",
 	"guest set":             "ehr --cpus 2",
 	"guest show":            "ehr",
@@ -111,7 +120,7 @@ var askNobody = map[string]string{
 	"config check":  "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "tells of itself",
 	"disk check": "reads files", "disk create": "writes a file", "disk export": "writes a file", "disk import": "writes a file", "disk info": "reads a file", "disk resize": "writes a file",
 	"init": "founds a cluster", "setup": "founds a cluster, or joins one", "join": "speaks to another machine", "recover": "reads this machine's log", "host": "is the daemon", "daemon": "is the daemon", "witness": "is the daemon",
-	"dataplane": "is the daemon's", "dataplane-events": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "guest import": "has its test below",
+	"dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "guest import": "has its test below",
 	"qualify": "has a report, whose texts are tried beside it", "qualify guest": "is a part of that",
 }
 
@@ -150,6 +159,9 @@ func TestAnswersStayTexts(t *testing.T) {
 			}
 			for round := range rounds {
 				args := append(strings.Fields(path), strings.Fields(line)...)
+				if i := slices.Index(args, "SCHEDULE"); i >= 0 {
+					args[i] = "every 6h" // which is two words
+				}
 				if len(formats) > 1 {
 					args = append(args, "-o", format)
 				}
