@@ -39,3 +39,14 @@ func (b *bench) besideClients(ctx context.Context, connections int, prefix strin
 	}
 	return nil
 }
+
+// storedBytes is what store sends.
+const storedBytes = 4000 * valueBytes
+
+const valueBytes = 16 << 10
+
+// store has clients give the guest large values, which it keeps in its memory and writes to its disk.
+func store(ctx context.Context, s *demo.Stage) error {
+	_, err := demo.RedisRate(ctx, s.Lab, storedBytes/valueBytes, "SET", "-t", "SET", "-d", fmt.Sprint(valueBytes))
+	return err
+}

@@ -21,8 +21,6 @@ const (
 	cacheMost = link.DefaultCachePages * memory.PageSize / mebi
 
 	loadLasts = 3 * time.Second
-	// So many requests of so many bytes are more than a process has in use: its garbage is collected before they are through.
-	garbageRequests, garbageBytes = 4000, 16 << 10
 )
 
 // footprint is what a process has in memory, in MiB.
@@ -142,8 +140,8 @@ func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error
 		}
 		return nil
 	}
-	// Each leaves garbage, which takes memory until it is collected.
-	if _, err := demo.RedisRate(ctx, s.Lab, garbageRequests, "SET", "-t", "SET", "-d", fmt.Sprint(garbageBytes)); err != nil {
+	// Each request leaves garbage, which takes memory until it is collected. Together that is more than a process has in use.
+	if err := store(ctx, s.Stage); err != nil {
 		return err
 	}
 	if _, err := s.order(writing.begin...); err != nil {
