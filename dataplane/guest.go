@@ -72,7 +72,7 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 func identity(cfg link.ProcessConfig) smbios.Identity {
 	i := smbios.Identity(cfg.Spec.Identity)
 	if i.UUID == "" {
-		i.UUID = smbios.Derive(cfg.Cluster + "/" + cfg.Guest).String()
+		i.UUID = link.MachineUUID(cfg.Cluster, cfg.Guest)
 	}
 	return i
 }

@@ -30,6 +30,7 @@ func (p *program) guestCommand() *cobra.Command {
 		p.guestDrillCommand(),
 		p.guestRenewCommand(),
 	)
+	cmd.AddCommand(p.guestRestoreCommand(), p.guestCloneCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
 	return cmd
 }
 
