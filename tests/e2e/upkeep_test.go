@@ -8,15 +8,14 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/trial/demo"
 	"github.com/pollux-ha/pollux/trial/history"
 )
 
-// What operators do with a guest over the years: its disk grows while it runs and stays protected, it is backed up, it gets other hardware, and it goes
-// back to what a backup has.
-func TestUpkeep(t *testing.T) {
-	if !session(t) {
-		return
-	}
+// stageForBackups is a cluster with its protected guest, and a directory for backups.
+func stageForBackups(t *testing.T) (*demo.Stage, *console.Guest, string) {
+	t.Helper()
 	stage := newStage(t)
 	g, err := stage.AwaitProtected(t.Context())
 	if err != nil {
@@ -27,6 +26,16 @@ func TestUpkeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+	return stage, g, dir
+}
+
+// What operators do with a guest over the years: its disk grows while it runs and stays protected, it is backed up, it gets other hardware, and it goes
+// back to what a backup has.
+func TestUpkeep(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	stage, g, dir := stageForBackups(t)
 	run := func(words ...string) string {
 		t.Helper()
 		out, err := stage.Node(g.Primary).Command(t.Context(), "", words...)
@@ -91,8 +100,14 @@ func TestUpkeep(t *testing.T) {
 	}
 	run("backup", "plan", "remove", g.Name)
 
+	run("guest", "set", g.Name, "--cpus", "2")
+	run("guest", "set", g.Name, "--take-back", "--memory", "96M", "--add-disk", "size=16M")
+	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB, a new disk 1 of 16 MiB\n") {
+		t.Errorf("what waits:\n%s", out)
+	}
+	holds("while other hardware waits", "three")
 	run("guest", "stop", g.Name, "--force", "--yes") // it has no power button
-	run("guest", "set", g.Name, "--memory", "96M", "--add-disk", "size=16M", "--add-net", "bridge="+bridge)
+	run("guest", "set", g.Name, "--add-net", "bridge="+bridge)
 	if now, err = stage.Fresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
