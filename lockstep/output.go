@@ -76,18 +76,14 @@ func callAfter(t **time.Timer, d time.Duration, f func()) {
 
 // gather lets those go on first who get replies now. e.mu is held.
 func (e *Engine) gather() {
-	callAfter(&e.gathering, e.epochs.Gather(e.cfg.Now()), e.gatherOn)
+	callAfter(&e.gathering, e.epochs.Gather(), e.gathered)
 }
 
-func (e *Engine) gatherOn() {
+func (e *Engine) gathered() {
 	e.mu.Lock()
 	defer e.unlock()
-	if more := e.epochs.GatherOn(e.cfg.Now()); more > 0 {
-		callAfter(&e.gathering, more, e.gatherOn)
-		return
-	}
+	e.epochs.Gathered()
 	e.kick()
-	e.forward()
 }
 
 func (e *Engine) patienceOver() {

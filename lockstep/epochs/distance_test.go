@@ -86,12 +86,6 @@ func (p *pair) ask(client int) {
 	})
 }
 
-func (p *pair) gatherOn() {
-	if more := p.policy.GatherOn(p.now()); more > 0 {
-		p.soon(&p.gathering, more, p.gatherOn)
-	}
-}
-
 func (p *pair) kick() {
 	if p.policy.NeedsPause(p.facts()) {
 		p.after(0, p.pause)
@@ -115,7 +109,7 @@ func (p *pair) pause() {
 	p.after(sent+p.link-at, func() {
 		p.acked = number
 		if p.policy.Gathers() && p.senders.Answered(number) {
-			p.soon(&p.gathering, p.policy.Gather(p.now()), p.gatherOn)
+			p.soon(&p.gathering, p.policy.Gather(), p.policy.Gathered)
 		}
 		p.policy.Acknowledged(p.now()-at, p.now()-sent)
 		for _, r := range replies {

@@ -53,7 +53,7 @@ func TestPolicy(t *testing.T) {
 			}
 		}
 	}
-	gathers := func(p *Policy) { p.Gather(0) }
+	gathers := func(p *Policy) { p.Gather() }
 	says := func(d Demand) func(*Policy) { return func(p *Policy) { p.Emitted(d, 0) } }
 	ordered := func(o Order) func(*Policy) { return func(p *Policy) { p.Order(o) } }
 	dirtied := func(pages int, f Facts) func(*Policy) {
