@@ -22,6 +22,7 @@ type metric struct {
 	about string
 	limit time.Duration // after which it counts as stuck
 	stock bool          // it needs a guest with a stock kernel
+	redis bool          // it needs redis-benchmark
 
 	// One of these is set. The last two need a cluster, and so a session of their own: measured runs in
 	// one that it makes itself, probe takes turns with others in the same one.
@@ -44,11 +45,11 @@ func metrics() []metric {
 		{id: "P6", name: "P6/load", about: "how fast a guest that works becomes protected, and what it gets done meanwhile", measure: (*bench).filling, limit: 5 * time.Minute},
 		{id: "P9", about: "pause as the guest grows", measure: (*bench).growth, limit: 5 * time.Minute},
 		{id: "P2a", about: "throughput of a guest that computes", probe: newBurning, limit: probeLimit},
-		{id: servingID, about: "throughput of a guest that serves requests", probe: newServing, limit: probeLimit},
+		{id: servingID, about: "throughput of a guest that serves requests", redis: true, probe: newServing, limit: probeLimit},
 		{id: "P2c", about: "throughput at 10,000 dirtied pages a second", probe: newDirtying, limit: probeLimit},
 		{id: askingID, about: "added latency of a request", probe: newAsking, limit: probeLimit},
 		{id: "P10", about: "disk writes with FLUSH", probe: newFlushing, limit: probeLimit},
-		{id: crossingID, about: "what a long link between the hosts costs", probe: newCrossing, limit: probeLimit},
+		{id: crossingID, about: "what a long link between the hosts costs", redis: true, probe: newCrossing, limit: probeLimit},
 		{id: "P7", about: "what a guest costs that has nothing to do", probe: newIdling, limit: probeLimit},
 	}
 	for _, t := range takeovers {
@@ -64,8 +65,8 @@ func metrics() []metric {
 		})
 	}
 	all = append(all, metric{id: "P4h", about: "heal of a damaged page: how long the guest stands still", limit: 10 * time.Minute, cluster: (*bench).heals})
-	all = append(all, metric{id: "P8", about: "memory beside the guest's", limit: 15 * time.Minute, cluster: (*bench).footprint})
-	all = append(all, metric{id: "P12", about: "what clients notice of a drill, a snapshot and a backup", limit: 15 * time.Minute, cluster: (*bench).upkeep})
+	all = append(all, metric{id: "P8", about: "memory beside the guest's", limit: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
+	all = append(all, metric{id: "P12", about: "what clients notice of a drill, a snapshot and a backup", limit: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})
 	return append(all, metric{id: "P4s", about: "planned switchover: the gap that clients see", limit: 10 * time.Minute, cluster: (*bench).switchovers})
 }
 
@@ -164,18 +165,11 @@ func (b *bench) run(ctx context.Context, what []metric) error {
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// elsewhere has the metrics measured by this program in a session of its own, and takes their rows.
-func (b *bench) elsewhere(ctx context.Context, group []metric) error {
-	preflight := demo.PreflightStage
+// arguments have this program measure some of the metrics as this run would.
+func (b *bench) arguments(group []metric) []string {
 	var names []string
 	for _, m := range group {
 		names = append(names, m.key())
-		if m.id == servingID || m.id == crossingID { // redis-benchmark
-			preflight = demo.Preflight
-		}
-	}
-	if err := preflight(); err != nil {
-		return err
 	}
 	args := []string{"bench", "-o", "json", "--only", strings.Join(names, ",")}
 	if b.quick {
@@ -184,11 +178,23 @@ func (b *bench) elsewhere(ctx context.Context, group []metric) error {
 	if b.stock.Kernel != "" {
 		args = append(args, "--kernel", b.stock.Kernel, "--initrd", b.stock.Initrd, "--cmdline", b.stock.Cmdline)
 	}
-	if b.profiler != nil {
+	if b.profiler != nil && hasProfile(group) {
 		args = append(args, "--profile", b.profiler.dir)
 	}
+	return args
+}
+
+// elsewhere has the metrics measured by this program in a session of its own, and takes their rows.
+func (b *bench) elsewhere(ctx context.Context, group []metric) error {
+	preflight := demo.PreflightStage
+	if slices.ContainsFunc(group, func(m metric) bool { return m.redis }) {
+		preflight = demo.Preflight
+	}
+	if err := preflight(); err != nil {
+		return err
+	}
 	var out bytes.Buffer
-	code, err := testbed.IsolateArgs(ctx, args, &out)
+	code, err := testbed.IsolateArgs(ctx, b.arguments(group), &out)
 	if err != nil {
 		return err
 	}

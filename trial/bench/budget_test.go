@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -39,6 +40,17 @@ func TestProfileNeedsARowThatHasOne(t *testing.T) {
 	for only, good := range map[string]bool{"P1": false, "P10": false, "P2a": true, "P2": true, "P3": true} {
 		if err := (Options{Only: []string{only}, Profile: "there"}).Check(); (err == nil) != good {
 			t.Errorf("%s: %v", only, err)
+		}
+	}
+}
+
+// A session would refuse to profile rows that have no profile, and measure none of them.
+func TestOnlySessionsWithAProfileAreAskedForIt(t *testing.T) {
+	b := &bench{profiler: &Profiler{dir: "there"}}
+	for only, asked := range map[string]bool{"P3": true, "P4s": false} {
+		group, err := selected([]string{only})
+		if args := b.arguments(group); err != nil || slices.Contains(args, "--profile") != asked {
+			t.Errorf("%v, %v", args, err)
 		}
 	}
 }

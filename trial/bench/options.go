@@ -35,7 +35,7 @@ func Metrics() (all [][2]string) {
 // Check says what is wrong with the options.
 func (o Options) Check() error {
 	what, err := o.metrics()
-	if err == nil && o.Profile != "" && !slices.ContainsFunc(what, func(m metric) bool { return slices.Contains(profiledIDs, m.id) }) {
+	if err == nil && o.Profile != "" && !hasProfile(what) {
 		return fmt.Errorf("only %s have profiles, and none of them is measured", strings.Join(profiledIDs, ", "))
 	}
 	return err

@@ -24,6 +24,10 @@ const sampleEvery = 250 * time.Microsecond
 // profiledIDs are the rows whose probes have loads.
 var profiledIDs = []string{"P2a", servingID, "P2c", askingID, "P7"}
 
+func hasProfile(group []metric) bool {
+	return slices.ContainsFunc(group, func(m metric) bool { return slices.Contains(profiledIDs, m.id) })
+}
+
 // Load is what clients put on the guest, to be looked at more closely.
 type Load struct {
 	ID, Case string // of its row
