@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,17 +53,9 @@ func runBench(ctx context.Context, args []string) error {
 		return err
 	}
 	files["/guest/vmlinuz"], files["/guest/initrd"] = kernel, initrd
-	args, wanted := resultOptions(args)
 	args = append([]string{"pollux", "bench", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", lab.Processor("").GuestCmdline()}, args...)
 	return lab.LoneCounted(ctx, files, say, func(m *emulator.Machine) error {
-		err := m.Run(ctx, emulator.Command{Argv: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
-		for _, r := range wanted {
-			if failed := r.fetch(ctx, m); failed != nil {
-				say("lab: %v", failed)
-				err = cmp.Or(err, failed)
-			}
-		}
-		return err
+		return runWithResults(ctx, m, args)
 	})
 }
 
@@ -80,7 +71,7 @@ func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
 
 // withPrograms are pollux and the programs of this machine's that it has; it must have those that are needed.
 func withPrograms(ctx context.Context, needed ...string) (map[string]string, error) {
-	pollux, err := parts.Program(ctx, "./cmd/pollux")
+	pollux, err := lab.Program(ctx)
 	if err != nil {
 		return nil, err
 	}

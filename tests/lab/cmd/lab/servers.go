@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -34,18 +33,18 @@ func runServers(ctx context.Context, args []string) error {
 		return err
 	}
 	files := map[string]string{"/guest/vmlinuz": image.Kernel, "/guest/initrd": image.Initrd}
-	for name, source := range map[string]string{"/bin/pollux": "./cmd/pollux", "/bin/servers": "./tests/lab/servers"} {
-		if files[name], err = parts.Program(ctx, source); err != nil {
-			return err
-		}
+	if files["/bin/pollux"], err = lab.Program(ctx); err != nil {
+		return err
+	}
+	if files["/bin/servers"], err = parts.Program(ctx, "./tests/lab/servers"); err != nil {
+		return err
 	}
 	if err := addTools(ctx, files, tools.Dir, "/usr/bin/echoscu", "/usr/bin/storescu", "/usr/bin/getscu", "/usr/lib/postgresql/15/bin/pgbench", "/usr/sbin/dnsmasq"); err != nil {
 		return err
 	}
 	say(countedClock)
 	return lab.LoneCountedWith(ctx, serversMemoryMiB, image.Disk, files, say, func(m *emulator.Machine) error {
-		argv := append([]string{"servers", "--server", args[0], "--cmdline", image.Cmdline}, args[1:]...)
-		return m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+		return runWithResults(ctx, m, append([]string{"servers", "--server", args[0], "--cmdline", image.Cmdline}, args[1:]...))
 	})
 }
 
