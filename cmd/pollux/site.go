@@ -236,8 +236,10 @@ Guests that are here already stay as they are, so the same command again does wh
 			if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showTakeover(w, plan) }); err != nil {
 				return err
 			}
-			if r.Confirm, err = confirm(cmd, yes, "site", name, "what the guests have written since these times is lost, and "+name+" has to be off and stay off"); err != nil {
-				return err
+			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host refuses, and says why
+				if r.Confirm, err = confirm(cmd, yes, "site", name, "what the guests have written since these times is lost, and "+name+" has to be off and stay off"); err != nil {
+					return err
+				}
 			}
 			if plan, err = c.TakeOverSite(cmd.Context(), name, r); err == nil && !wait.noWait {
 				plan.Guests, err = awaitTakeover(cmd.Context(), c, name, wait.wait)
