@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab"
@@ -33,6 +34,7 @@ var upkeep = []struct {
 }{
 	{"drill", (*stage).drill},
 	{"grow", (*stage).grow},
+	{"suspend", (*stage).suspend},
 }
 
 // part runs a subtest of t, from where tests begin.
@@ -157,4 +159,46 @@ func (s *stage) grow() {
 	s.must("the guest is switched over", s.cluster.Switchover(s.Context(), guestName))
 	s.hasEnd("/dev/vda", size)
 	l.unharmed()
+}
+
+// wallClocks is by how much the clocks of two lab hosts may differ: each is set to the second when its host starts, and drifts.
+const wallClocks = 4 * time.Second
+
+// The guest goes on where its replica was, with its connections and the right time.
+func (s *stage) suspend() {
+	c := s.startClock()
+	l := s.busy()
+	primary, other := s.hosts()
+	before := quickest(c.more(10), 10)
+	s.pollux(primary, "guest", "suspend", guestName, "--wait", "10m")
+	suspended := time.Now()
+	s.eventually("both hosts have saved it, and a clock that stood still would show", func(context.Context) error {
+		if g := s.status(); len(g.Processes) > 0 || time.Since(suspended) < 3*wallClocks {
+			return fmt.Errorf("it is %s (%s)", g.State, g.Detail)
+		}
+		return nil
+	})
+	s.pollux(other, "guest", "resume", guestName, "--host", other.Name, "--wait", "10m")
+	if now, _ := s.hosts(); now != other {
+		s.Errorf("%s has resumed the guest", now.Name)
+	}
+	after := quickest(c.more(10), 5)
+	passed := time.Duration(after.RealtimeNs - before.RealtimeNs)
+	least, most := after.asked.Sub(before.answered), after.answered.Sub(before.asked)
+	s.Logf("the guest's clock has gone on by %v, the client's by %v to %v", passed, least, most)
+	if passed < least-wallClocks || passed > most+wallClocks || after.MonotonicBackNs > 0 || after.RealtimeBackNs > 0 {
+		s.Errorf("the guest's clock is wrong: %+v", after.reading)
+	}
+	l.unharmed()
+}
+
+// quickest is the one of the last n samples whose moment is known best.
+func quickest(samples []sample, n int) sample {
+	best := samples[len(samples)-1]
+	for _, x := range samples[len(samples)-n:] {
+		if x.answered.Sub(x.asked) < best.answered.Sub(best.asked) {
+			best = x
+		}
+	}
+	return best
 }
