@@ -62,6 +62,8 @@ func (s *Server) diskJob(r *http.Request, dryRun bool, confirm string, w guests.
 		GivenUp: p.GivenUp,
 	}
 	if p.Spec != nil {
+		// Whoever can write where backups lie has named the boot files of their description, and he need not be root here.
+		p.Spec.UserFiles = p.Spec.UserFiles || w.Kind == hostinfo.JobRestore
 		if _, answer.Warnings, err = s.checkNew(r, p.Guest, p.Spec, p.Start); err != nil {
 			return nil, err
 		}

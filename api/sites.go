@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/guests"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -128,11 +127,9 @@ func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from 
 			return p, nil, fmt.Errorf("say which bridge here stands for its bridge %s", plain.Shell(n.Bridge))
 		}
 	}
-	if _, warnings, err = s.checkNew(r, p.Guest, p.Spec, true); err != nil {
-		return p, nil, err
-	}
-	p.Spec.UserFiles = hosting.HasBootFiles(*p.Spec)
-	return p, warnings, s.d.Guests().Hosts.CheckBootFiles(r.Context(), p.Guest, *p.Spec)
+	p.Spec.UserFiles = true // another site has named them
+	_, warnings, err = s.checkNew(r, p.Guest, p.Spec, true)
+	return p, warnings, err
 }
 
 // beginTaken orders such a restore, when those of the guests before it are over.

@@ -86,6 +86,18 @@ func TestBootFiles(t *testing.T) {
 		}
 	}
 
+	// Others than root may write to backups, so what one says that its guest boots from counts as a user's word.
+	if _, err := a.client.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true}); err != nil {
+		t.Fatal(err)
+	}
+	a.eventually("root's restore of a backup that names a secret is refused", func() bool {
+		_, err := a.client.Restore(ctx, "g", console.RestoreRequest{Directory: dir, As: "restored", DryRun: true})
+		if err == nil {
+			t.Fatal("a backup may name what not everybody may read")
+		}
+		return strings.Contains(err.Error(), "does not allow that file") // until then the backup is not whole
+	})
+
 	// From now on b has directories for that, and the guest's files are elsewhere.
 	b.stop()
 	b.cfg.Files.Boot = []string{filepath.Dir(allowed)}
