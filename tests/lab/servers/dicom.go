@@ -27,9 +27,13 @@ type dicomServer struct {
 }
 
 func (d *dicomServer) cases() []measured {
+	how := ""
+	if d.noDelay { // several times as many images, so these are rows of their own
+		how = ", with TCP_NODELAY"
+	}
 	return []measured{
-		{"DICOM server, images stored", "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.store(ctx, d.images)) }},
-		{"DICOM server, images returned", "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.fetch(ctx)) }},
+		{"DICOM server, images stored" + how, "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.store(ctx, d.images)) }},
+		{"DICOM server, images returned" + how, "images/s", imagesTarget, d.images, func(ctx context.Context) ([]float64, error) { return d.rate(d.fetch(ctx)) }},
 	}
 }
 
