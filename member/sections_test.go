@@ -82,6 +82,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"api_certificate_file":      chain,
 		"api_key_file":              key,
 		"bridges":                   map[string]string{"lan": "br-lan"},
+		"drills.commands":           map[string][]string{"ready": {"/bin/true"}},
 		"firmware.code":             file("OVMF_CODE_4M.fd"),
 		"firmware.vars":             file("OVMF_VARS_4M.fd"),
 		"dataplane.without":         []string{"limits"},
