@@ -482,10 +482,11 @@ func (f *fake) watch(c net.Conn) {
 }
 
 // mourn asks Raft where the stream of a protected pair is gone, also where it ended before the word of the
-// protection had come; mu is held.
+// protection had come; mu is held. A primary may have called the next process by then, so a replica that is gone counts as well.
 func (f *fake) mourn() {
+	lost := f.lost || f.a.Primary == f.cfg.Party && f.a.IsGone(f.a.Replica)
 	switch {
-	case !f.lost || f.a.Mode != pact.Protected:
+	case !lost || f.a.Mode != pact.Protected:
 	case f.a.Primary == f.cfg.Party:
 		f.propose(pact.Command{Kind: pact.GoSolo})
 	case f.a.Replica == f.cfg.Party:
