@@ -202,7 +202,9 @@ func TestPrometheus(t *testing.T) {
 		has(expr)
 	}
 
-	// Every metric of the manual is there, but for those of a replica that is being filled and of an objective.
+	// Every metric of the manual is there, but for those of what this guest has not: a replica that is being filled, an objective, and copies of any
+	// kind. The tests of package api have a guest with all of these.
+	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|drill)|site_copy)_`)
 	manual, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -210,6 +212,7 @@ func TestPrometheus(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?m)^\\| `(pollux_[a-z_]+)` \\| ([a-z]+)").FindAllSubmatch(manual, -1) {
 		switch name := string(m[1]); {
 		case name == "pollux_guest_filled_ratio", name == "pollux_guest_month_objective_seconds", name == "pollux_guest_month_objective_left_seconds":
+		case copies.MatchString(name):
 		case string(m[2]) == "histogram":
 			has(name + "_count")
 		default:
