@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -43,8 +44,16 @@ func outlive(t *testing.T, cpus int) {
 	if r.CPUs != cpus {
 		t.Errorf("the guest has %d CPUs", r.CPUs)
 	}
-	_, err := s.c.Pollux(ctx, a, "guest", "set", "g", "--disk-size", "0=96M")
-	s.must("its disk grows", err)
+	// The other host is asked first, and may be too busy to answer in time. Nothing has changed then.
+	grow := func() error {
+		for {
+			_, err := s.c.Pollux(ctx, a, "guest", "set", "g", "--disk-size", "0=96M")
+			if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "whether it can give the guest that") {
+				return err
+			}
+		}
+	}
+	s.must("its disk grows", grow())
 	larger := func() {
 		t.Helper()
 		for {
