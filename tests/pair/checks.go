@@ -3,6 +3,7 @@ package pair
 import (
 	"encoding/binary"
 	"encoding/json"
+	"maps"
 	"path"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -24,10 +25,23 @@ func (w *world) keep(m *moment) {
 	w.moments[m.id] = m
 }
 
-func (w *world) moment(id uint64) *moment {
+// loads is the moment whose state a process loads; nil: it has none that it could go on from. One that had to wait for its disks may be
+// so late that the guest has booted elsewhere meanwhile. It is beaten then, and judged by what it lets out.
+func (w *world) loads(p *process, id uint64) *moment {
+	beaten := w.assignment().Primary != p.party
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if m := w.former[id]; m != nil && beaten {
+		w.counts["loaded in a later life"]++
+		return m
+	}
 	return w.moments[id]
+}
+
+// endLife makes room for the guest's next life; the mutex is held.
+func (w *world) endLife() {
+	maps.Copy(w.former, w.moments)
+	w.life, w.unheard = newLife(), nil
 }
 
 // hears is what anybody outside checks: one guest speaks, and never unsays anything.
@@ -104,7 +118,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	last, before := w.life, w.unheard
 	now.id = w.last.Add(1)
 	now.durable = now
-	w.life, w.unheard = newLife(), nil
+	w.endLife()
 	w.moments[now.id] = now
 	w.seen, w.seenBy = now, p
 	byOrder := w.rewound == p.party
@@ -184,7 +198,7 @@ func (w *world) decided(c pact.Command, before, after pact.Assignment) {
 	}
 	switch {
 	case c.Kind == pact.Create: // another guest, and nothing is known of it
-		w.life, w.unheard = newLife(), nil
+		w.endLife()
 	case c.Kind != pact.Delete && after.Term != before.Term && after.Term <= w.highest:
 		go w.violation("terms", "%s gives the guest term %d, and there has been term %d", string(c.Kind), uint64(after.Term), uint64(w.highest))
 	}

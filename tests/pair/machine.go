@@ -152,7 +152,7 @@ func (m *machine) LoadState(state []byte) error {
 	if len(state) != 8 {
 		return fmt.Errorf("a state of %d bytes", len(state))
 	}
-	now := m.p.w.moment(binary.LittleEndian.Uint64(state))
+	now := m.p.w.loads(m.p, binary.LittleEndian.Uint64(state))
 	m.works()
 	if now == nil {
 		return errors.New("the state of another guest")

@@ -86,6 +86,7 @@ type report struct {
 	begun  int
 	done   int
 	counts map[string]int
+	broken []string
 }
 
 // next is the next schedule's seed; false: there is none.
@@ -129,10 +130,16 @@ func (r *report) work(t *testing.T, s stage) {
 			fmt.Print(w.tell(1 << 30))
 		}
 		if w.failed != nil {
-			s.fail(t, w, incidents, *shorter)
+			r.broke(s.fail(t, w, incidents, *shorter))
 		}
 		r.add(w)
 	}
+}
+
+func (r *report) broke(rule string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.broken = append(r.broken, rule)
 }
 
 func (r *report) add(w *world) {
@@ -149,6 +156,10 @@ func (r *report) String() string {
 	s := fmt.Sprintf("%d schedules in %v, %.0f a minute", r.done, took.Round(time.Second/10), float64(r.done)/took.Minutes())
 	for _, what := range slices.Sorted(maps.Keys(r.counts)) {
 		s += fmt.Sprintf("\n%8d %s", r.counts[what], what)
+	}
+	// Once more at the end: of a long output, that is often all that is kept.
+	for _, rule := range r.broken {
+		s += "\nBROKEN: " + rule
 	}
 	return s
 }

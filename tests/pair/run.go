@@ -102,13 +102,13 @@ func pick(all []incident, which []int) (some []incident) {
 	return some
 }
 
-// fail reports a broken rule: the options that give it again, and its story.
-func (s stage) fail(t *testing.T, w *world, all []incident, shorter bool) {
+// fail reports a broken rule with its story. It returns the rule, and the options that break it again.
+func (s stage) fail(t *testing.T, w *world, all []incident, shorter bool) string {
 	t.Helper()
-	first := *w.failed
+	broken := fmt.Sprintf("%s: %s. Again: go test ./tests/pair -run TestSchedules -pair.seed %d", w.failed.rule, w.failed.what, w.seed)
 	if !shorter {
-		t.Errorf("seed %d: %s: %s", w.seed, first.rule, first.what)
-		return
+		t.Error(broken)
+		return broken
 	}
 	left, w := s.shrink(t, w, all)
 	only := "none"
@@ -120,5 +120,7 @@ func (s stage) fail(t *testing.T, w *world, all []incident, shorter bool) {
 	if err := os.WriteFile(name, []byte(w.tell(1<<30)), 0o600); err != nil {
 		where = err.Error()
 	}
-	t.Errorf("%s: %s\n%s\n%s. Again: go test ./tests/pair -run TestSchedules -pair.seed %d -pair.only %s", first.rule, first.what, w.tell(60), where, w.seed, only)
+	broken += " -pair.only " + only
+	t.Errorf("%s\n%s\n%s", broken, w.tell(60), where)
+	return broken
 }

@@ -50,10 +50,11 @@ type world struct {
 	failed  *violation // the first
 	counts  map[string]int
 	procs   map[pact.Party]*process
-	life               // the guest's present one
-	unheard []life     // those before it, where it began by order and nothing was heard of it yet
-	highest pact.Term  // of any guest of the name
-	rewound pact.Party // that was started from whatever its disks hold, by order
+	life                       // the guest's present one
+	unheard []life             // those before it, where it began by order and nothing was heard of it yet
+	former  map[uint64]*moment // of all lives that are over
+	highest pact.Term          // of any guest of the name
+	rewound pact.Party         // that was started from whatever its disks hold, by order
 }
 
 // mistake is one of the machine's, to show that the checks find it.
@@ -82,7 +83,7 @@ func (l line) String() string {
 func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 	w := &world{
 		seed: seed, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
-		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(),
+		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(), former: map[uint64]*moment{},
 	}
 	w.leader.state = pact.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
