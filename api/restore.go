@@ -32,7 +32,7 @@ func (s *Server) restore(kind string) func(*http.Request) (any, error) {
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return s.diskJob(r, q.DryRun, q.Confirm, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Order: restores.Order{
+		return s.diskJob(r, q.DryRun, q.Confirm, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly, Order: restores.Order{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Operator: q.Operator,
 			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot},
 		}})
@@ -47,7 +47,8 @@ func (s *Server) snapshot(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	keep := time.Duration(min(max(q.KeepSeconds, -1), restores.MaxKeep.Seconds()+1) * float64(time.Second)) // what is out of bounds stays so
 	return s.diskJob(r, q.DryRun, "", guests.Wish{Host: q.Host, Order: restores.Order{
-		Kind: hostinfo.JobSnapshot, Guest: name, From: restores.Origin{Guest: name}, Snapshot: q.Snapshot, Note: q.Note, Keep: keep, NoFreeze: q.NoFreeze, Operator: q.Operator,
+		Kind: hostinfo.JobSnapshot, Guest: name, From: restores.Origin{Guest: name}, Snapshot: q.Snapshot, Note: q.Note, Keep: keep, NoFreeze: q.NoFreeze, Memory: q.Memory,
+		Operator: q.Operator,
 	}})
 }
 
@@ -58,8 +59,11 @@ func (s *Server) diskJob(r *http.Request, dryRun bool, confirm string, w guests.
 		return nil, err
 	}
 	answer := console.DiskJobBegun{
-		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Found.DataBytes, FreeBytes: p.Room.FreeBytes,
-		GivenUp: p.GivenUp,
+		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs, FreeBytes: p.Room.FreeBytes,
+		GivenUp: p.GivenUp, Memory: p.Memory,
+	}
+	if p.Pauses {
+		answer.Warnings = []string{"the guest has no replica, so it stands still while its memory is gone through"}
 	}
 	if p.Spec != nil {
 		// Whoever can write where backups lie has named the boot files of their description, and he need not be root here.

@@ -12,13 +12,13 @@ import (
 // DiskJob is a restore, a revert, a clone or a snapshot that a host is busy with, or has ended within the last hour.
 type DiskJob = hostinfo.DiskJob
 
-// Snapshot is a guest's disks as of a moment, on one of its hosts.
+// Snapshot is a guest's disks as of a moment, and perhaps its memory, on one of its hosts.
 type Snapshot = hostinfo.Snapshot
 
 // RestoreRequest gives a guest other disks. None of these routes waits for that: GET /api/v1/disk-jobs says how far it is.
 //
 //	POST /api/v1/guests/{name}/restore  those of a backup in Directory. A guest that does not exist is made
-//	POST /api/v1/guests/{name}/revert   those of its Snapshot
+//	POST /api/v1/guests/{name}/revert   those of its Snapshot, and the memory if that has one
 //	POST /api/v1/guests/{name}/clone    a new guest As gets those that this one has now, or had at its Snapshot
 type RestoreRequest struct {
 	Directory string `json:"directory,omitempty"`
@@ -33,6 +33,8 @@ type RestoreRequest struct {
 	// Isolated pulls the cables of the guest's network cards. Start starts it when it has its disks.
 	Isolated bool `json:"isolated,omitempty"`
 	Start    bool `json:"start,omitempty"`
+	// DisksOnly has a revert leave out the snapshot's memory, so that the guest boots.
+	DisksOnly bool `json:"disks_only,omitempty"`
 	// Confirm is the guest's name, where it gives up the disks that it has.
 	Confirm  string `json:"confirm,omitempty"`
 	Operator string `json:"operator,omitempty"`
@@ -45,6 +47,7 @@ type SnapshotRequest struct {
 	Note        string  `json:"note,omitempty"`
 	KeepSeconds float64 `json:"keep_seconds,omitempty"` // 0: until it is deleted
 	NoFreeze    bool    `json:"no_freeze,omitempty"`    // the guest's agent is left alone
+	Memory      bool    `json:"memory,omitempty"`       // the memory of a guest that runs is kept, too
 	Host        string  `json:"host,omitempty"`         // empty: the replica's, else the one with the newest disks
 	Operator    string  `json:"operator,omitempty"`
 	DryRun      bool    `json:"dry_run,omitempty"`
@@ -72,6 +75,8 @@ type DiskJobBegun struct {
 	// Backup is the number of the backup, and Time when it or the snapshot was made; missing: the disks are taken as they are now.
 	Backup int       `json:"backup,omitempty"`
 	Time   time.Time `json:"time,omitzero"`
+	// Memory says that the guest's memory is kept or brought back, too.
+	Memory bool `json:"memory,omitempty"`
 	// NeedsBytes is about how much of the host's FreeBytes it takes.
 	NeedsBytes uint64 `json:"needs_bytes"`
 	FreeBytes  uint64 `json:"free_bytes"`

@@ -143,7 +143,11 @@ func (p *process) backUp(o link.Order, f *os.File) {
 				}
 			}
 		})()
-		err := p.store.Backup(ctx, to, func(done, all int64) {
+		copyAll := p.store.Backup
+		if o.Stream && o.MemoryRoom > 0 {
+			copyAll = (&snapshot{p: p, memory: link.MemoryStream{Conn: f}, room: o.MemoryRoom}).take
+		}
+		err := copyAll(ctx, to, func(done, all int64) {
 			p.backups.set(func(b *link.Backup) { b.Bytes, b.Of = done, all })
 		})
 		if err != nil && errors.Is(context.Cause(ctx), errBackupStopped) {

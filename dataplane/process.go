@@ -58,6 +58,7 @@ type process struct {
 	thaw      thawer
 	backups   backups
 	saved     savedMemory
+	standing  standing
 	why       string // it ends; set before exit
 	// confinement is how the process is shut in, for people.
 	confinement string
@@ -101,7 +102,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 		return nil, err
 	}
 	undo = append(undo, p.events.Close)
-	image, err := openSaved(cfg)
+	image, err := p.saved.open(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +164,9 @@ func (p *process) openRoles() {
 		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, Events: p.events,
 		Boot: p.boot, Loadable: p.loadable, Generation: func(a pact.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
-			p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
+			if a.BaseTerm == 0 { // otherwise the clock goes on from a saved state
+				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
+			}
 		},
 		Engine:  lockstep.Config{Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, CachePages: p.cfg.CachePages, OneProcessor: runtime.NumCPU() == 1},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
@@ -190,7 +193,7 @@ func (p *process) makeMachine(openTap tapOpener) (err error) {
 	p.config.Drive = p.cdrom.open(p.cfg.Spec.CDROM, p.cfg.BootFiles)
 	p.watchReads(p.store.Disks())
 	p.config.Output, p.config.ConsoleIn = &p.roles.Outlet, p.keys
-	p.config.OnPause = func(s *vmm.Pause) bool { return p.roles.Outlet.Pause(s) }
+	p.config.OnPause = func(s *vmm.Pause) bool { p.standing.attend(s); return p.roles.Outlet.Pause(s) }
 	p.config.Log = p.log.Named("vmm")
 	p.config.OnPower = p.power
 	p.config.OnClockSet = p.clock.heard

@@ -2,8 +2,10 @@ package dataplane
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -30,6 +32,8 @@ var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memor
 
 // savedMemory is what a process does with the image of a suspended guest.
 type savedMemory struct {
+	restored []string // what link.RestoredFile has; nil: the image is no snapshot's
+
 	mu       sync.Mutex
 	told     *link.Memory // nil: nothing
 	unusable bool         // the image that was to be resumed is
@@ -113,12 +117,20 @@ func awaitRoom(dir string, bytes uint64, goOn func() error) error {
 	}
 }
 
-// openSaved opens the image that the process is to resume, while it still may: an earlier process has made it, as a user of its own.
-func openSaved(cfg link.ProcessConfig) (*os.File, error) {
+// restoredMax bounds a link.RestoredFile, in bytes.
+const restoredMax = 64 << 10
+
+// open opens the image that the process is to resume, while it still may: somebody else has made it, as a user of his own.
+func (s *savedMemory) open(cfg link.ProcessConfig) (*os.File, error) {
 	if cfg.Resumes == 0 {
 		return nil, nil
 	}
-	f, err := os.OpenFile(link.MemoryFile(guestDir(cfg), cfg.Resumes), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	const flags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
+	if f, err := os.OpenFile(link.RestoredFile(guestDir(cfg), cfg.Resumes), flags, 0); err == nil {
+		defer f.Close()
+		_ = json.NewDecoder(io.LimitReader(f, restoredMax)).Decode(&s.restored) // without it the image is found not to fit
+	}
+	f, err := os.OpenFile(link.MemoryFile(guestDir(cfg), cfg.Resumes), flags, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) {
 		return nil, fmt.Errorf("%w: %w", suspend.ErrUnusable, err)
 	}
@@ -130,6 +142,9 @@ func (p *process) load(ctx context.Context, f *os.File) {
 	defer f.Close()
 	var h suspend.Header
 	moment, progress, err := p.moment(p.cfg.Resumes, ctx.Err)
+	if p.saved.restored != nil {
+		moment = moment.AsSnapshot(p.saved.restored)
+	}
 	if err == nil {
 		h, err = suspend.Read(f, moment, p.machine.RAM().Bytes(), progress)
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -35,10 +36,14 @@ const (
 	staysStopped = "stays stopped"
 	startsAlone  = "starts with its cables pulled"
 	starts       = "starts"
+	disksOnly    = "the disks alone"
+	withMemory   = "disks and memory"
+	allItHas     = "all that the snapshot has"
 )
 
 var (
 	afterwards    = guestField{Name: "then", Label: "Afterwards it", Choices: []string{staysStopped, startsAlone, starts}}
+	whatToKeep    = guestField{Name: "what", Label: "It keeps", Choices: []string{disksOnly, withMemory}, Help: "For its memory a guest without a replica stands still for a moment"}
 	newName       = guestField{Name: "as", Label: "Name of the new guest", Must: true}
 	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
 	whichBackup   = []guestField{
@@ -53,6 +58,9 @@ func restoreBody(g *console.Guest, q url.Values) (map[string]any, error) {
 	body := map[string]any{
 		"directory": field("directory"), "as": field("as"), "confirm": g.Name,
 		"start": field("then") == starts || field("then") == startsAlone, "isolated": field("then") == startsAlone,
+	}
+	if field("what") == disksOnly {
+		body["disks_only"] = true
 	}
 	if field("snapshot") != presentDisks {
 		body["snapshot"] = field("snapshot")
@@ -83,14 +91,15 @@ var diskOrders = []order[*console.Guest]{
 			return map[string]any{"for": q.Get("for")}, nil
 		}},
 	{ID: "snapshot", Rare: true, Title: "Make a snapshot", Admin: true, Notice: "The disks of %[1]s are kept as they are now, on one of its hosts. If it has an agent, its file systems are frozen for a moment.",
-		Fields: []guestField{{Name: "snapshot", Label: "Name of the snapshot", Must: true}, {Name: "note", Label: "What it is for"},
+		Fields: []guestField{{Name: "snapshot", Label: "Name of the snapshot", Must: true}, {Name: "note", Label: "What it is for"}, whatToKeep,
 			{Name: "days", Label: "Days to keep it", Zero: "until it is deleted", Must: true, Now: func(*console.Guest) string { return "7" }}},
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
 			seconds, err := measure(q, "days", 24*60*60)
-			return map[string]any{"snapshot": strings.TrimSpace(q.Get("snapshot")), "note": q.Get("note"), "keep_seconds": seconds}, err
+			return map[string]any{"snapshot": strings.TrimSpace(q.Get("snapshot")), "note": q.Get("note"), "keep_seconds": seconds, "memory": q.Get("what") == withMemory}, err
 		}},
-	{ID: "revert", Rare: true, Title: "Go back to a snapshot", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a snapshot. All that it has written since is lost, and disks that it got later are empty.",
-		fits: func(g *console.Guest) bool { return stopped(g) && hasSnapshots(g) }, Fields: []guestField{whichSnapshot, afterwards}, body: restoreBody},
+	{ID: "revert", Rare: true, Title: "Go back to a snapshot", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a snapshot, and its memory if it has one. All that it has written since is lost, and disks that it got later are empty.",
+		fits: func(g *console.Guest) bool { return (stopped(g) || g.State == health.Suspended) && hasSnapshots(g) }, body: restoreBody,
+		Fields: []guestField{whichSnapshot, {Name: "what", Label: "It gets", Choices: []string{allItHas, disksOnly}}, afterwards}},
 	{ID: "delete-snapshot", Rare: true, Title: "Delete a snapshot", Admin: true, Typed: true, Notice: "%[1]s can't go back to this snapshot any more. Its other ones stay as they are.",
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, body: text("snapshot")},
 	{ID: "restore", Rare: true, Title: "Restore a backup", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a backup. All that it has written since is lost, and disks that it got later are empty.",

@@ -42,6 +42,8 @@ type Wish struct {
 	// Hosts and Bridge are those of a new guest; empty: those of the original.
 	Hosts  []string
 	Bridge string
+	// DisksOnly has a revert leave out the snapshot's memory.
+	DisksOnly bool
 }
 
 // Plan is a job that nothing speaks against. The Spec of a new guest has yet to be checked like any other.
@@ -49,7 +51,10 @@ type Plan struct {
 	restores.Order
 	Host  string
 	Found restores.Found
-	Room  restores.Room // in which it takes Found.DataBytes
+	Room  restores.Room // in which it takes Needs
+	Needs uint64
+	// Pauses says that the guest stands still for a moment.
+	Pauses bool
 	// GivenUp is what is lost by it, for people.
 	GivenUp []string
 	// Elsewhere says why other hosts have no such backup, or have not said so. One of them may have a newer one.
@@ -96,18 +101,23 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		return p, err
 	}
 	p.ID, p.Created, p.Term, p.From.Backup, p.Room = consensus.NewID(), a.Created, a.Term, p.Found.Backup, p.Found.Restores
+	p.Needs = p.Found.DataBytes
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
 		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot)
+		if p.Memory && err == nil {
+			p.Needs, p.Pauses, err = p.Needs+a.Spec.MemoryBytes, a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
+		}
 	case isNew:
 		err = r.planNew(&p, w)
 	default:
+		p.Memory = p.Found.Memory && !w.DisksOnly
 		err = planOver(&p, a)
 	}
 	if err != nil {
 		return p, refuse(err)
 	}
-	if err := p.Room.Takes(p.Found.DataBytes); err != nil {
+	if err := p.Room.Takes(p.Needs); err != nil {
 		return p, refuse(fmt.Errorf("%s: %w", p.Host, err))
 	}
 	if w.Start {
@@ -124,8 +134,14 @@ func planOver(p *Plan, a pact.Assignment) error {
 	notes, err := p.Found.Fits(a.Spec)
 	lost := fmt.Sprintf("all that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
 	p.GivenUp = append([]string{lost}, notes...)
-	if a.Suspended.Stands() {
+	switch {
+	case a.Suspended.Stands() && p.Memory:
+		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too")
+	case a.Suspended.Stands():
 		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too: it will boot")
+	}
+	if p.Memory && err == nil {
+		p.Needs, err = p.Needs+p.Found.MemoryBytes, p.Found.FitsMemory(a.Spec)
 	}
 	return err
 }

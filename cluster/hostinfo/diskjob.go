@@ -35,7 +35,7 @@ type DiskJob struct {
 // Percent is how far its step is.
 func (j DiskJob) Percent() int { return int(100 * float64(j.Bytes) / float64(max(j.OfBytes, 1))) }
 
-// Snapshot is a guest's disks as of a moment, on one of its hosts.
+// Snapshot is a guest's disks as of a moment, and perhaps its memory, on one of its hosts.
 type Snapshot struct {
 	Name    string    `json:"name"`
 	Guest   string    `json:"guest"`
@@ -49,6 +49,9 @@ type Snapshot struct {
 	State string `json:"state"`
 	// NotFrozen says why its agent has not frozen its file systems, where it has one.
 	NotFrozen string `json:"not_frozen,omitempty"`
+	// Memory says that the guest can go on from it. PauseSeconds is for how long it has stood still for that, which a protected one does not.
+	Memory       bool    `json:"memory,omitempty"`
+	PauseSeconds float64 `json:"pause_seconds,omitempty"`
 }
 
 // SnapshotsOf are those of all that belong to a guest, the oldest first.
@@ -62,5 +65,5 @@ func SnapshotsOf(all []Snapshot, guest string, created uint64) []Snapshot {
 const (
 	WasStopped = "stopped"
 	WasFrozen  = "frozen"  // its agent had frozen its file systems
-	WasRunning = "running" // the disks have what a power failure would have left
+	WasRunning = "running" // without Memory, the disks have what a power failure would have left
 )

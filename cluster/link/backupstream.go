@@ -7,14 +7,18 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 )
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
 // gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData. The daemon answers only StreamEnd and StreamNear.
+// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd and StreamNear.
 
 // BackupStreams is among the orders that a process follows if it takes a connection for a backup.
 const BackupStreams = "backup-streams"
+
+// BackupMemory is among them if it can tell the guest's memory there, too.
+const BackupMemory = "backup-memory"
 
 // StreamKind is what a message of a backup says of a disk.
 type StreamKind uint32
@@ -25,6 +29,9 @@ const (
 	StreamZeros                       // Bytes from Offset on are zeros
 	StreamEnd                         // that was all. The answer comes when it is durable
 	StreamNear                        // all disks have been told once, and the process waits for an answer. Only after an order with Near
+	// These come only after an order with MemoryRoom, and before the first StreamEnd.
+	StreamMoment // the moment has just been. Bytes is for how many nanoseconds the guest has stood still for it
+	StreamMemory // the next bytes of the image of the guest's memory
 )
 
 // StreamMax is how many bytes of data a message has at most.
@@ -80,9 +87,13 @@ func (d *BackupDisk) Truncate(size int64) error { return d.send(StreamSize, 0, s
 
 // Data says what the disk holds from off on. The last word counts.
 func (d *BackupDisk) Data(data []byte, off int64, _ bool) error {
+	return d.sendData(StreamData, data, off)
+}
+
+func (d *BackupDisk) sendData(kind StreamKind, data []byte, off int64) error {
 	for len(data) > 0 {
 		n := min(len(data), StreamMax)
-		if err := d.send(StreamData, off, int64(n), data[:n]); err != nil {
+		if err := d.send(kind, off, int64(n), data[:n]); err != nil {
 			return err
 		}
 		data, off = data[n:], off+int64(n)
@@ -110,6 +121,21 @@ func (d NearDisk) Near() (err error) {
 		_, err = d.answer()
 	}
 	return err
+}
+
+// MemoryStream is the guest's memory in a backup's connection.
+type MemoryStream struct{ Conn *os.File }
+
+// Moment says that it has just been, and for how long the guest has stood still.
+func (m MemoryStream) Moment(pause time.Duration) error {
+	return (&BackupDisk{Conn: m.Conn}).send(StreamMoment, 0, int64(pause), nil)
+}
+
+func (m MemoryStream) Write(p []byte) (int, error) {
+	if err := (&BackupDisk{Conn: m.Conn}).sendData(StreamMemory, p, 0); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 var errNoAnswer = errors.New("the daemon that writes the backup has ended: give the order again")
@@ -142,12 +168,12 @@ type BackupReader struct {
 // NewBackupReader reads what a process tells of its disks.
 func NewBackupReader(conn io.ReadWriter) *BackupReader { return &BackupReader{conn: conn} }
 
-// Next reads a message. data, of StreamData, stay as they are until the next one.
+// Next reads a message. Its data stay as they are until the next one.
 func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if err := binary.Read(r.conn, binary.LittleEndian, &h); err != nil {
 		return h, nil, err
 	}
-	if h.Kind != StreamData {
+	if h.Kind != StreamData && h.Kind != StreamMemory {
 		return h, nil, nil
 	}
 	if h.Bytes < 0 || h.Bytes > StreamMax {

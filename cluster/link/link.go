@@ -92,6 +92,8 @@ type Order struct {
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
 	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
+	// MemoryRoom, in a backup order with Stream, asks for the guest's memory, too. So many bytes may be kept meanwhile of what the guest overwrites.
+	MemoryRoom int64 `json:"memory_room,omitempty"`
 }
 
 // Hello introduces a process.

@@ -21,6 +21,10 @@ func MemoryFile(dir string, t pact.Term) string {
 	return filepath.Join(dir, fmt.Sprintf(MemoryName, t))
 }
 
+// RestoredFile lies beside an image that has come from a snapshot. It has a list in JSON: the durable.Stamp of each disk that has come with it, and
+// an empty text for one that is read-only.
+func RestoredFile(dir string, t pact.Term) string { return MemoryFile(dir, t) + ".disks" }
+
 // Memory is how far a process is with writing or reading the image of a suspended guest.
 type Memory struct {
 	Bytes uint64 `json:"bytes"` // of the guest's memory that have been gone through, of Of

@@ -14,6 +14,8 @@ type Restoration struct {
 	Created uint64 `json:"created,omitempty"`
 	// Isolated pulls the cables of all network cards.
 	Isolated bool `json:"isolated,omitempty"`
+	// MemoryOf says that the host has a memory that goes with the disks, and of which machine. The guest is suspended there then.
+	MemoryOf *Spec `json:"memory_of,omitempty"`
 }
 
 // Restored is a restore that was decided. Its host learns by it that its disks are wanted, however long it was away.
@@ -56,6 +58,8 @@ func restore(a *Assignment, cmd Command, floor Term) string {
 		return "the disks are for an earlier guest of this name"
 	case !slices.Equal(r.DiskBytes, a.Spec.DiskBytes()):
 		return "the guest's disks were changed meanwhile"
+	case r.MemoryOf != nil && len(a.Spec.Unlike(*r.MemoryOf)) > 0:
+		return "the guest's hardware was changed meanwhile"
 	case cmd.Desired != "" && !cmd.Desired.valid():
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
 	}
@@ -66,6 +70,9 @@ func restore(a *Assignment, cmd Command, floor Term) string {
 	a.Mode, a.Replica, a.Gone, a.Base, a.BaseTerm = Stopped, Party{}, nil, 0, 0
 	a.CurrentDisk, a.Unproven = DiskCopy{Host: r.Host, Term: a.Term}, nil
 	a.Rewound, a.Restored = a.Term, Restored{ID: cmd.ID, Term: a.Term}
+	if r.MemoryOf != nil {
+		a.Suspended = Suspension{Term: a.Term, Hosts: []string{r.Host}}
+	}
 	if cmd.Desired != "" {
 		a.Desired = cmd.Desired
 	}

@@ -6,11 +6,13 @@ import (
 	"slices"
 )
 
-// Suspension says where the memory of a stopped guest is kept. It begins with a Stop that has Suspend set, and ends with its term: so a saved
-// memory runs at most once. Each host saves its own copy, and goes on from it with its own disks. The replica's is as good as the primary's for the
+// Suspension says where the memory of a stopped guest is kept. It begins with a Stop that has Suspend set, or with a Restoration that has a
+// memory, and ends with its term: so a saved memory runs at most once.
+//
+// Each host saves its own copy, and goes on from it with its own disks. The replica's is as good as the primary's for the
 // reason for which it could have taken over.
 type Suspension struct {
-	// Term is that of the Stop, and the name of the images. 0: the guest was not suspended.
+	// Term is that of the entry, and the name of the images. 0: the guest was not suspended.
 	Term Term `json:"term"`
 	// Writing are processes that hold the memory, and whose hosts have not said yet what has become of it.
 	Writing []Party `json:"writing,omitempty"`

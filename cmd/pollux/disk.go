@@ -172,6 +172,9 @@ its hosts: "pollux guest set" makes them larger.`, 2,
 			if err != nil {
 				return diskimage.Info{}, err
 			}
+			if err := notSuspended(args[0]); err != nil {
+				return diskimage.Info{}, err
+			}
 			return diskimage.Resize(args[0], size, o)
 		})
 	cmd.Flags().BoolVar(&o.Shrink, "shrink", false, "allow a smaller size, which cuts off the end of the disk")

@@ -192,6 +192,8 @@ func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 	switch {
 	case r.Directory != "":
 		return fmt.Sprintf("the disks of backup %d in %s:%s, made at %s", b.Backup, b.Host, r.Directory, when)
+	case b.Memory:
+		return fmt.Sprintf("the disks and the memory of the snapshot %s on %s, made at %s", r.Snapshot, b.Host, when)
 	case r.Snapshot != "":
 		return fmt.Sprintf("the disks of the snapshot %s on %s, made at %s", r.Snapshot, b.Host, when)
 	}

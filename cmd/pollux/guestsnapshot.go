@@ -17,9 +17,9 @@ import (
 func (p *program) guestSnapshotCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "snapshot",
-		Short: "Keep a guest's disks as they are now, and go back to them",
-		Long: `A snapshot is a whole copy of a guest's disks as of one moment, on one of its hosts. It costs the guest nothing once it is made, and no
-snapshot needs another one. It is lost with its host, so it is no backup.`,
+		Short: "Keep a guest as it is now, and go back to that",
+		Long: `A snapshot is a whole copy of a guest's disks as of one moment, with its memory if you wish, on one of its hosts. It costs the guest nothing
+once it is made, and no snapshot needs another one. It is lost with its host, so it is no backup.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -36,9 +36,12 @@ func (p *program) snapshotCreateCommand() *cobra.Command {
 	var keep string
 	cmd := &cobra.Command{
 		Use:   "create NAME SNAPSHOT",
-		Short: "Make a snapshot of a guest's disks",
+		Short: "Make a snapshot of a guest's disks, or of disks and memory",
 		Long: `Make a snapshot of the disks of a guest that runs or is stopped. It is made and kept on the host with the replica, if there is one. If the
-guest's agent answers, it freezes the file systems for the last moment of the copy.`,
+guest's agent answers, it freezes the file systems for the last moment of the copy.
+
+With --memory the snapshot has the memory of the running guest, too, so that a revert has it go on where it was. Nothing is frozen then.
+A guest without a replica stands still while its memory is gone through.`,
 		Example: `  pollux guest snapshot create ehr before-upgrade --keep 7d --note "version 12.3"`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,6 +57,7 @@ guest's agent answers, it freezes the file systems for the last moment of the co
 			if err != nil {
 				return err
 			}
+			warn(cmd, b.Warnings)
 			if r.DryRun || w.noWait {
 				return p.write(cmd.OutOrStdout(), b, func(out io.Writer) {
 					fmt.Fprintf(out, "%sguest %s gets the snapshot %s: %s\n", wouldBe(r.DryRun), b.Guest, r.Snapshot, needs(b))
@@ -79,6 +83,7 @@ guest's agent answers, it freezes the file systems for the last moment of the co
 	}
 	cmd.Flags().StringVar(&r.Note, "note", "", "what it is for")
 	cmd.Flags().StringVar(&keep, "keep", "", "delete it after this time, like 7d or 12h (default: never)")
+	cmd.Flags().BoolVar(&r.Memory, "memory", false, "keep the guest's memory, too")
 	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "don't ask the guest's agent to freeze its file systems")
 	cmd.Flags().StringVar(&r.Host, "host", "", "which of the guest's hosts makes and keeps it")
 	w.flags(cmd, &r.DryRun)
@@ -106,15 +111,18 @@ func (p *program) snapshotRevertCommand() *cobra.Command {
 	var r restoring
 	cmd := &cobra.Command{
 		Use:   "revert NAME SNAPSHOT",
-		Short: "Give a stopped guest the disks of one of its snapshots",
+		Short: "Give a stopped guest the disks and the memory of one of its snapshots",
 		Long: `Give a stopped guest the disks of one of its snapshots, as "pollux guest restore" does with a backup. The guest starts next on the host
-that has the snapshot. All snapshots stay, also later ones.`,
+that has the snapshot. All snapshots stay, also later ones.
+
+If the snapshot has the guest's memory, the guest is suspended afterwards, and goes on where it was when it is started.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Snapshot = args[1]
 			return p.restore(cmd, args[0], &r, p.client().Revert)
 		},
 	}
+	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "leave out the snapshot's memory, so that the guest boots")
 	r.flags(cmd, false, true)
 	return cmd
 }
@@ -145,13 +153,13 @@ func (p *program) snapshotDeleteCommand() *cobra.Command {
 
 func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) error {
 	return p.write(cmd.OutOrStdout(), all, func(w io.Writer) {
-		rows := [][]string{{"SNAPSHOT", "MADE", "HOST", "SIZE", "GUEST WAS", "KEPT UNTIL", "NOTE"}}
+		rows := [][]string{{"SNAPSHOT", "MADE", "HOST", "SIZE", "GUEST WAS", "MEMORY", "KEPT UNTIL", "NOTE"}}
 		for _, n := range all.Snapshots {
 			until := ""
 			if !n.Expires.IsZero() {
 				until = n.Expires.Local().Format(time.DateTime)
 			}
-			rows = append(rows, []string{n.Name, n.Time.Local().Format(time.DateTime), n.Host, bytesText(n.Bytes), n.State, cmp.Or(until, "deleted"), n.Note})
+			rows = append(rows, []string{n.Name, n.Time.Local().Format(time.DateTime), n.Host, bytesText(n.Bytes), n.State, memoryText(n), cmp.Or(until, "deleted"), n.Note})
 		}
 		if len(all.Snapshots) == 0 {
 			fmt.Fprintln(w, "no snapshots")
@@ -165,4 +173,15 @@ func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) err
 			fmt.Fprintf(w, "%s does not answer: snapshots that it has are not listed, and are lost if it is\n", h)
 		}
 	})
+}
+
+// memoryText says whether a snapshot has the guest's memory, and what that has cost the guest.
+func memoryText(n console.Snapshot) string {
+	switch {
+	case !n.Memory:
+		return "no"
+	case n.PauseSeconds > 0:
+		return fmt.Sprintf("yes, stood still for %.0f ms", n.PauseSeconds*1000)
+	}
+	return "yes"
 }

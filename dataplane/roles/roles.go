@@ -56,7 +56,7 @@ type Config struct {
 	Boot checkpoint.Digest
 	// Loadable proves that a captured state can be loaded here.
 	Loadable func(state []byte) error
-	// Generation prepares the machine for a cold start under an assignment; nil: nothing is to be done.
+	// Generation prepares the machine for a cold start under an assignment, or for going on from a snapshot; nil: nothing is to be done.
 	Generation func(pact.Assignment)
 	// Save writes the image of a guest that was suspended in a term, and may take its time. Machine and disks are at rest.
 	Save func(pact.Term, lockstep.Standstill) error

@@ -58,6 +58,9 @@ func (r *Roles) resume(a pact.Assignment, decided time.Duration) error {
 	if err := r.cfg.Store.Flush(); err != nil {
 		return err
 	}
+	if a.Rewound == a.BaseTerm && r.cfg.Generation != nil { // the memory has come with restored disks, and has gone another way before
+		r.cfg.Generation(a)
+	}
 	r.cfg.Machine.AdvanceClock(r.cfg.Clock() - *stood)
 	return r.begin(lockstep.Start{Assignment: a, Since: decided}, &replica.Image{})
 }

@@ -7,6 +7,8 @@
 // or takes the guest over never waits for a fork. A fork reads the bytes of its epoch or gets an error, never anything else. What both sides keep is
 // in memory, within a limit, so it takes no room from the guest's disks and ends with the processes.
 //
+// A guest without a replica is forked from a Copy of its memory, for which it stands still.
+//
 // A private mapping of the replica's memory would save the copy. But the fork would have to touch each page before the replica may overwrite it, and
 // the guest's output would wait for the fork's process in each epoch.
 package fork

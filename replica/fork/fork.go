@@ -125,6 +125,21 @@ func (f *Fork) read(volume int, p []byte, off int64) error {
 	return f.Err()
 }
 
+// ReadDisk reads from a disk as of the moment, without the fork's own writes.
+func (f *Fork) ReadDisk(disk int, p []byte, off int64) error { return f.read(firstDisk+disk, p, off) }
+
+// Memory is the guest's, in place of CopyMemory. It can be read once, in whole pages from its beginning to its end.
+func (f *Fork) Memory() io.ReaderAt { return forkedMemory{f} }
+
+type forkedMemory struct{ f *Fork }
+
+func (m forkedMemory) ReadAt(p []byte, off int64) (int, error) {
+	if err := m.f.read(memoryVolume, p, off); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
 // CopyMemory fills memory that is all zero with the guest's, and leaves pages of zeros alone. It can be done once. tell hears how many bytes are there.
 func (f *Fork) CopyMemory(into []byte, tell func(done int64)) error {
 	if int64(len(into)) != f.Sizes[memoryVolume] {

@@ -52,6 +52,7 @@ type Origin struct {
 	volumes []volume
 	room    atomic.Int64 // bytes that may be kept yet
 	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is kept
+	noDisks atomic.Bool  // the fork has all that it wants of the disks
 	keeping sync.RWMutex // held for reading while something is kept, and for good when the layers are closed
 
 	alive context.Context // its cause is why the fork is dropped
@@ -113,8 +114,16 @@ func (o *Origin) KeepPages(pages iter.Seq[int]) {
 	}
 }
 
-// KeepBlocks is called before a range of a disk is overwritten. False: the fork is dropped, and need not hear of further ones.
-func (o *Origin) KeepBlocks(disk int, off, n int64) bool { return o.keep(firstDisk+disk, off, n) }
+// KeepBlocks is called before a range of a disk is overwritten. False: the fork need not hear of further ones.
+func (o *Origin) KeepBlocks(disk int, off, n int64) bool {
+	if firstDisk+disk >= len(o.volumes) { // the guest has got it since
+		return !o.Dropped()
+	}
+	return !o.noDisks.Load() && o.keep(firstDisk+disk, off, n)
+}
+
+// ForgetDisks says that the fork reads no more of the disks, so that nothing more is kept of them.
+func (o *Origin) ForgetDisks() { o.noDisks.Store(true) }
 
 // keep saves those units of a range that are still as of the moment, or else drops the fork.
 func (o *Origin) keep(number int, off, n int64) bool {
@@ -231,6 +240,8 @@ func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	}
 	if r.Volume == memoryVolume {
 		o.copied.Add(int64(r.Bytes))
+	} else if o.noDisks.Load() {
+		return nil, errors.New("the fork asks for a disk that is not kept for it any more")
 	}
 	return p, o.alive.Err() // since it was dropped, writes have not been kept
 }

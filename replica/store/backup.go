@@ -52,6 +52,11 @@ type Target interface {
 // moment would have left. to has one for each disk; nil leaves one out. tell, which may be nil, hears how many bytes have been gone
 // through, of how many. After an error they are of no use.
 func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int64)) error {
+	return s.backUp(ctx, to, tell, (*backup).last)
+}
+
+// backUp copies the disks until little is left, which last copies as of one moment.
+func (s *Store) backUp(ctx context.Context, to []Target, tell func(done, all int64), last func(*backup, []chunk) (more []chunk, err error)) error {
 	if len(to) != len(s.disks) {
 		return fmt.Errorf("%d targets for a backup of %d disks", len(to), len(s.disks))
 	}
@@ -80,7 +85,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int
 	for todo := s.gate.take(); ; {
 		var late error
 		if len(todo)*chunkBytes <= backupLast/2 {
-			more, err := b.last(todo)
+			more, err := last(b, todo)
 			if err != nil && !errors.Is(err, errLate) {
 				return err
 			}

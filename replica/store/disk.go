@@ -52,7 +52,7 @@ func (d *Disk) WriteAt(p []byte, offset int64) (int, error) {
 	if err := d.changes.Mark(d.number, offset, int64(len(p))); err != nil {
 		return 0, err
 	}
-	d.gate.enter()
+	d.gate.enter(d.number, offset, int64(len(p)))
 	defer d.gate.leave(d.number, offset, int64(len(p)))
 	if err := d.injected("write", offset, int64(len(p))); err != nil {
 		return 0, d.failed(err)
@@ -74,7 +74,7 @@ func (d *Disk) Zero(offset, n int64, unmap bool) error {
 	if err := d.changes.Mark(d.number, offset, n); err != nil {
 		return err
 	}
-	d.gate.enter()
+	d.gate.enter(d.number, offset, n)
 	defer d.gate.leave(d.number, offset, n)
 	if err := d.injected("write", offset, n); err != nil {
 		return d.failed(err)

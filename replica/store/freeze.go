@@ -1,7 +1,9 @@
 package store
 
 import (
+	"context"
 	"io"
+	"sync"
 
 	"github.com/pollux-ha/pollux/checkpoint"
 )
@@ -12,6 +14,52 @@ func (s *Store) Freeze(keep func(disk int, offset, n int64) bool) (wait func() e
 	return s.w.submit(func() error {
 		s.w.keep = keep
 		return nil
+	})
+}
+
+// FreezeNow is Freeze for the disks of a machine that stands still on this host. keep is called for one write at a time. A write that has begun may land
+// without it: its request is in flight in the machine's state, and is issued again by whoever goes on from that.
+func (s *Store) FreezeNow(keep func(disk int, offset, n int64) bool) {
+	var turn sync.Mutex
+	inTurn := func(disk int, offset, n int64) bool {
+		turn.Lock()
+		defer turn.Unlock()
+		return keep(disk, offset, n)
+	}
+	s.gate.keep.Store(&inTurn)
+}
+
+// Frozen keeps the disks as of a moment that it chooses, while they are written to.
+type Frozen interface {
+	// Freeze returns when the moment has come. All writes before it have ended, or are repeated by whoever uses the copy.
+	Freeze() error
+	ReadDisk(disk int, p []byte, offset int64) error
+	// Thaw says that nothing more is read. The targets are made durable after it.
+	Thaw() error
+}
+
+// BackupAt is Backup as of the moment of f. That comes when nearly all is copied, so that f has little to keep however large the disks are.
+func (s *Store) BackupAt(ctx context.Context, f Frozen, to []Target, tell func(done, all int64)) error {
+	return s.backUp(ctx, to, tell, func(b *backup, todo []chunk) ([]chunk, error) {
+		if err := f.Freeze(); err != nil {
+			return nil, err
+		}
+		if s.torn.Load() {
+			return nil, ErrNotWhole
+		}
+		for _, c := range append(todo, s.gate.take()...) {
+			if b.to[c.disk] == nil {
+				continue
+			}
+			data := b.chunk(c)
+			if err := f.ReadDisk(c.disk, data, c.offset); err != nil {
+				return nil, err
+			}
+			if err := b.put(c, data, false); err != nil {
+				return nil, err
+			}
+		}
+		return nil, f.Thaw()
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,12 +28,17 @@ type gate struct {
 	empty   chan struct{} // closed when the last one has left a closed gate
 	written [][]uint64    // chunks of each disk; nil: nobody wants to know
 	sizes   []int64       // of the disks when written began: what lies behind that is not noted
+
+	keep atomic.Pointer[func(disk int, offset, n int64) bool] // see FreezeNow; nil: nobody wants to know
 }
 
 // enter waits until the gate is open. A nil gate always is.
-func (g *gate) enter() {
+func (g *gate) enter(disk int, offset, n int64) {
 	if g == nil {
 		return
+	}
+	if keep := g.keep.Load(); keep != nil && !(*keep)(disk, offset, n) {
+		g.keep.CompareAndSwap(keep, nil)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -2,19 +2,22 @@ package store
 
 import (
 	"fmt"
-	"io"
 
-	"github.com/zeebo/xxh3"
+	"github.com/pollux-ha/pollux/cluster/base/durable"
 )
 
-// Stamps makes the disks durable, and returns a text for each that is another one once anybody has written to the disk. Nothing may write to them
-// meanwhile. goOn is asked now and then, and its error ends the work.
-//
-// A file has the time of its last change, which a copy with `cp -a` keeps. A block device has none, and that of a disk whose space is allocated changes
-// whenever it is opened: these are read whole.
-func (s *Store) Stamps(goOn func() error) ([]string, error) {
+// Stamps makes the disks durable, and returns the durable.Stamp of each. Nothing may write to them meanwhile.
+func (s *Store) Stamps(goOn func() error) ([]string, error) { return s.stamps(true, goOn) }
+
+// FixedStamps are those of the read-only disks, and empty for the others.
+func (s *Store) FixedStamps(goOn func() error) ([]string, error) { return s.stamps(false, goOn) }
+
+func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
 	stamps := make([]string, len(s.disks))
 	for i, d := range s.disks {
+		if !all && !d.ReadOnly {
+			continue
+		}
 		var err error
 		if stamps[i], err = d.stamp(goOn); err != nil {
 			return nil, fmt.Errorf("look at disk %s: %w", d.Name(), err)
@@ -29,22 +32,5 @@ func (d *Disk) stamp(goOn func() error) (string, error) {
 			return "", err
 		}
 	}
-	if d.device == nil && !d.whole {
-		info, err := d.Stat()
-		if err != nil {
-			return "", err
-		}
-		return fmt.Sprintf("%d bytes, changed %d", info.Size(), info.ModTime().UnixNano()), nil
-	}
-	const piece = 1 << 20
-	sum, buf := xxh3.New(), make([]byte, piece)
-	for at := int64(0); at < d.Size(); at += piece {
-		if _, err := io.CopyBuffer(sum, io.NewSectionReader(d, at, min(piece, d.Size()-at)), buf); err != nil {
-			return "", err
-		}
-		if err := goOn(); err != nil {
-			return "", err
-		}
-	}
-	return fmt.Sprintf("%d bytes, xxh3 %x", d.Size(), sum.Sum128().Bytes()), nil
+	return durable.Stamp(d.File, d.Size(), d.whole, goOn)
 }

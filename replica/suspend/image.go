@@ -1,4 +1,4 @@
-// Package suspend is the file in which a host keeps the memory and the machine's state of a suspended guest.
+// Package suspend is the file in which a host keeps the memory and the machine's state of a suspended guest, or of a snapshot.
 //
 // An image is read only from its beginning to its end, and is of use only if all of it is right. Integers are little endian:
 //
@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -45,13 +46,26 @@ var ErrUnusable = errors.New("the saved memory can't be used")
 
 var le = binary.LittleEndian
 
-// Moment names a suspension of a guest, and what the memory has to be resumed with.
+// Moment names a suspension of a guest, and what the memory has to be resumed with. That of a snapshot has no term, and names only the disks
+// that are read-only: the others are copies.
 type Moment struct {
 	Guest       string    `json:"guest"`
 	Term        pact.Term `json:"term"`
 	MemoryBytes uint64    `json:"memory_bytes"`
 	// Disks change whenever a disk does (store.Store.Stamps).
 	Disks []string `json:"disks"`
+}
+
+// AsSnapshot is what the image of a snapshot has to say of itself to be resumed at this moment. restored are the stamps that the disks had when the
+// snapshot's were put in their place.
+func (m Moment) AsSnapshot(restored []string) Moment {
+	m.Term, m.Disks = 0, slices.Clone(m.Disks)
+	for i, stamp := range m.Disks {
+		if i < len(restored) && restored[i] == stamp {
+			m.Disks[i] = ""
+		}
+	}
+	return m
 }
 
 // Header is what an image says of itself.
@@ -68,8 +82,8 @@ func (h Header) Pause(now time.Time) time.Duration { return max(now.Sub(h.Stood)
 // Progress is told how many bytes of the guest's memory have been gone through. Its error ends the work.
 type Progress func(bytes uint64) error
 
-// Write writes an image. Nothing may write to ram meanwhile.
-func Write(to io.Writer, h Header, ram *memory.RAM, progress Progress) (err error) {
+// Write writes an image. It reads ram once, from its beginning to its end, and nothing may write to it meanwhile.
+func Write(to io.Writer, h Header, ram io.ReaderAt, progress Progress) (err error) {
 	header, err := json.Marshal(h)
 	if err != nil {
 		return err
@@ -89,7 +103,7 @@ func Write(to io.Writer, h Header, ram *memory.RAM, progress Progress) (err erro
 			return err
 		}
 	}
-	if err := writePages(w, ram, progress); err != nil {
+	if err := writePages(w, ram, h.MemoryBytes, progress); err != nil {
 		return err
 	}
 	all := sum.Sum128().Bytes()
@@ -97,33 +111,30 @@ func Write(to io.Writer, h Header, ram *memory.RAM, progress Progress) (err erro
 	return err
 }
 
-func writePages(w io.Writer, ram *memory.RAM, progress Progress) error {
-	run := make([]byte, 8+runPages*memory.PageSize)
-	for at := 0; at < ram.Pages(); {
-		start, end, err := ram.Populated(at, runPages)
-		if err != nil {
+func writePages(w io.Writer, ram io.ReaderAt, size uint64, progress Progress) error {
+	buf := make([]byte, runPages*memory.PageSize)
+	for at := uint64(0); at < size; {
+		piece := buf[:min(uint64(len(buf)), size-at)]
+		if _, err := ram.ReadAt(piece, int64(at)); err != nil {
 			return err
 		}
-		pages := 0
-		for at = start; at < end; {
-			page := run[8+pages*memory.PageSize:][:memory.PageSize]
-			if err := ram.Try(at, page); err != nil {
-				return err
+		for len(piece) > 0 {
+			used := 0
+			for used < len(piece) && !blockfile.IsZero(piece[used:][:memory.PageSize]) {
+				used += memory.PageSize
 			}
-			at++
-			if blockfile.IsZero(page) {
-				break
+			if used > 0 {
+				if _, err := w.Write(le.AppendUint32(le.AppendUint32(nil, uint32(at/memory.PageSize)), uint32(used/memory.PageSize))); err != nil {
+					return err
+				}
+				if _, err := w.Write(piece[:used]); err != nil {
+					return err
+				}
 			}
-			pages++
+			done := max(used, memory.PageSize)
+			piece, at = piece[done:], at+uint64(done)
 		}
-		if pages > 0 {
-			le.PutUint32(run, uint32(start))
-			le.PutUint32(run[4:], uint32(pages))
-			if _, err := w.Write(run[:8+pages*memory.PageSize]); err != nil {
-				return err
-			}
-		}
-		if err := progress(uint64(at) * memory.PageSize); err != nil {
+		if err := progress(at); err != nil {
 			return err
 		}
 	}

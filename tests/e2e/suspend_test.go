@@ -187,6 +187,9 @@ func TestSuspend(t *testing.T) {
 	if out, err := s.stage.Node(first).Command(t.Context(), "", "disk", "import", s.file(second, "disk0.raw"), s.file(first, "disk0.raw"), "--force"); err == nil || !strings.Contains(out+err.Error(), "suspended guest") {
 		t.Fatalf("a disk is imported under the saved memory: %v\n%s", err, out)
 	}
+	if out, err := s.stage.Node(first).Command(t.Context(), "", "disk", "resize", s.file(first, "disk0.raw"), "1T"); err == nil || !strings.Contains(out+err.Error(), "suspended guest") {
+		t.Fatalf("a disk is resized under the saved memory: %v\n%s", err, out)
+	}
 	s.power(first, false)
 	s.power(second, false)
 	room := s.ownFileSystem(second)
@@ -223,6 +226,10 @@ func TestSuspend(t *testing.T) {
 	s.must("primary "+first, "start")
 	s.knows("two")
 	s.protected()
+
+	t.Log("it goes back to a snapshot with its memory, which its replica has given")
+	s.goesBack(second)
+	s.must("primary "+first, "switchover")
 
 	t.Log("the primary's host dies while it writes the image, and does not come back")
 	s.learn("three")
@@ -265,6 +272,10 @@ func TestSuspend(t *testing.T) {
 	s.must("primary "+second, "resume")
 	s.knows("four")
 	goesOn()
+
+	t.Log("it goes back to a snapshot for which it has stood still")
+	s.goesBackAlone(second)
+	s.learn("four")
 
 	t.Log("somebody writes to its disk meanwhile: the memory is lost, and the guest boots only when it is told to")
 	s.must("suspended, term", "suspend")

@@ -24,6 +24,8 @@ type Generation struct {
 	id   GenerationID
 	// runs is between Activate and the next load: a change is told to the guest.
 	runs bool
+	// loaded is between a load and Activate. untold says that the ID has changed then, under a guest that remembers the old one.
+	loaded, untold bool
 }
 
 // NewGeneration makes the device. The device lock is held.
@@ -34,12 +36,12 @@ func NewGeneration(p platform.Platform, acpi *ACPI, id GenerationID) (*Generatio
 	return &Generation{p: p, acpi: acpi, id: id}, nil
 }
 
-// Set changes the ID. A guest that runs hears of it by a general-purpose event. The device lock is held.
+// Set changes the ID. A guest that runs, or goes on from a loaded state, hears of it by a general-purpose event. The device lock is held.
 func (g *Generation) Set(id GenerationID) {
 	if id == g.id {
 		return
 	}
-	g.id = id
+	g.id, g.untold = id, g.loaded
 	if g.runs {
 		g.show()
 		g.acpi.RaiseGPE(platform.GPEGeneration)
@@ -59,12 +61,15 @@ func (g *Generation) show() {
 // Activate implements platform.Activator.
 func (g *Generation) Activate() error {
 	g.show()
-	g.runs = true
+	if g.untold {
+		g.acpi.RaiseGPE(platform.GPEGeneration)
+	}
+	g.runs, g.loaded, g.untold = true, false, false
 	return nil
 }
 
 // Reset implements platform.Resetter. The ID stays: a guest that boots again is the same.
-func (g *Generation) Reset() { g.runs = false }
+func (g *Generation) Reset() { g.runs, g.loaded, g.untold = false, false, false }
 
 // StateID implements platform.Stateful.
 func (g *Generation) StateID() string { return "generation0" }
@@ -83,7 +88,7 @@ func (g *Generation) RestoreState(_ uint16, b []byte) error {
 	if err := r.Done(); err != nil {
 		return err
 	}
-	g.id, g.runs = id, false
+	g.id, g.runs, g.loaded, g.untold = id, false, true, false
 	return nil
 }
 

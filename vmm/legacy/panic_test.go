@@ -97,6 +97,18 @@ func TestGeneration(t *testing.T) {
 	if shown(to) != third {
 		t.Errorf("the guest reads %x after a takeover", shown(to))
 	}
+	if to.In(gpe, 2) != 0 {
+		t.Error("a takeover is told as a change")
+	}
+	// A guest that goes on from a snapshot hears of its new ID before its first instruction.
+	if err := to.Restore(other, state); err != nil {
+		t.Fatal(err)
+	}
+	to.Do(func() { other.Set(second) })
+	to.Machine.Activate(t, other)
+	if shown(to) != second || to.In(gpe, 2) != 1<<platform.GPEGeneration {
+		t.Errorf("the guest reads %x after a revert, events %#x", shown(to), to.In(gpe, 2))
+	}
 	for n := range state {
 		if to.Restore(other, state[:n]) == nil {
 			t.Errorf("%d of %d bytes were taken", n, len(state))

@@ -70,6 +70,8 @@ type Order struct {
 	Note     string        `json:"note,omitempty"`
 	Keep     time.Duration `json:"keep,omitempty"`
 	NoFreeze bool          `json:"no_freeze,omitempty"`
+	// Memory has a snapshot keep the guest's memory, and a revert bring it back.
+	Memory bool `json:"memory,omitempty"`
 
 	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
 	Index    uint64         `json:"index,omitempty"`
@@ -85,6 +87,9 @@ func (o Order) Detail() map[string]any {
 	}
 	if o.Snapshot != "" {
 		detail["snapshot"] = o.Snapshot
+	}
+	if o.Memory {
+		detail["memory"] = true
 	}
 	if o.Isolated {
 		detail["isolated"] = true

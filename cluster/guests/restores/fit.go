@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/mac"
@@ -66,6 +67,9 @@ type Found struct {
 	Description *backups.Description `json:"description,omitempty"`
 	Disks       map[string]uint64    `json:"disks,omitempty"` // their sizes, by disks.Name
 	DataBytes   uint64               `json:"data_bytes,omitempty"`
+	// Memory says that it is a snapshot with the guest's memory, and MemoryBytes what that takes; 0: it can't be read.
+	Memory      bool   `json:"memory,omitempty"`
+	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	// Restores and Snapshots are the room that the host has for each.
 	Restores  Room `json:"restores"`
 	Snapshots Room `json:"snapshots"`
@@ -104,6 +108,31 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 		}
 	}
 	return notes, nil
+}
+
+// disksAlone is the way out where a snapshot's memory is of no use.
+const disksAlone = "with `--disks-only` the guest gets the snapshot's disks alone, and boots as after a power failure"
+
+// FitsMemory says why a guest can't go on from this memory.
+func (f Found) FitsMemory(s pact.Spec) error {
+	if f.MemoryBytes == 0 || f.Description == nil {
+		return errors.New("the snapshot's memory can't be read: " + disksAlone)
+	}
+	if parts := s.Unlike(f.Description.Spec); len(parts) > 0 {
+		return fmt.Errorf("the snapshot's memory fits only the machine that the guest had then, and this has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksAlone)
+	}
+	return nil
+}
+
+// MayKeepMemory says why a host can't make a snapshot with a guest's memory.
+func MayKeepMemory(a pact.Assignment, host string) error {
+	switch {
+	case !a.Runs():
+		return errors.New("only a guest that runs gets a snapshot with its memory: start or resume it, or leave the memory out")
+	case a.Mode == pact.Protected && host != a.Replica.Host:
+		return fmt.Errorf("the memory of a protected guest is taken from its replica, on %s", a.Replica.Host)
+	}
+	return nil
 }
 
 func logical(d pact.DiskSpec) uint32 {

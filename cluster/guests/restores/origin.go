@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
@@ -25,8 +26,9 @@ const countTime = 10 * time.Second
 // opened are the disks of an Origin.
 type opened struct {
 	Found
-	disks map[string]backups.Source // by disks.Name
-	close func()
+	disks  map[string]backups.Source // by disks.Name
+	memory *snapshots.Memory         // nil: none
+	close  func()
 }
 
 // each does something with all disks, and tells how far all of it is.
@@ -96,7 +98,7 @@ func (d *Desk) open(from Origin) (*opened, error) {
 		if err != nil {
 			return nil, err
 		}
-		return openOwn(d.shelf.Path(n), from.Guest)
+		return d.openSnapshot(n)
 	}
 	a, err := d.p.Node.Find(from.Guest)
 	if err != nil {
@@ -116,6 +118,20 @@ func (d *Desk) find(guest, name string) (hostinfo.Snapshot, error) {
 		return all[i], nil
 	}
 	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", refusal.ErrRefused, d.p.Config.Name, plain.Shell(name))
+}
+
+// openSnapshot opens one of this host's. Its disks are of use also where its memory can't be read.
+func (d *Desk) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
+	o, err := openOwn(d.shelf.Path(n), n.Guest)
+	if err != nil || !n.Memory {
+		return o, err
+	}
+	o.Memory, o.Time = true, n.Time
+	if m, err := snapshots.OpenMemory(d.shelf.Path(n)); err == nil {
+		files := o.close
+		o.memory, o.MemoryBytes, o.close = m, uint64(m.Bytes), func() { files(); m.Close() }
+	}
+	return o, nil
 }
 
 // openOwn opens the backup in one of the daemon's own directories.
@@ -247,7 +263,7 @@ func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir) // what is open stays until it is closed
-	if err := d.backUp(ctx, j, a, dir, nil); err != nil {
+	if err := d.backUp(ctx, j, a, dir, nil, nil); err != nil {
 		return nil, err
 	}
 	return openOwn(dir, a.Guest)

@@ -80,6 +80,9 @@ func (d *Desk) target(o Order) (a pact.Assignment, c pact.Command, err error) {
 		c.Desired = pact.DesiredRunning
 	}
 	c.Restoration = &pact.Restoration{Host: host, DiskBytes: a.Spec.DiskBytes(), Created: a.Created, Isolated: o.Isolated}
+	if o.Memory {
+		c.Restoration.MemoryOf = &a.Spec
+	}
 	return a, c, nil
 }
 
@@ -92,6 +95,11 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	defer from.close()
 	if _, err := from.Fits(s); err != nil {
 		return err
+	}
+	if j.Memory {
+		if err := stageMemory(ctx, j, s, from, staged); err != nil {
+			return err
+		}
 	}
 	j.step("writes the disks")
 	return from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -54,7 +55,7 @@ func MayAdd(others []hostinfo.Snapshot, host, name string) error {
 	return nil
 }
 
-// snapshot keeps a guest's disks as they are now.
+// snapshot keeps a guest's disks as they are now, and its memory if that is wanted.
 func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	a, err := d.p.Node.Find(j.Guest)
 	if err != nil {
@@ -72,17 +73,20 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	if a.Runs() || a.Suspended.Stands() {
 		n.State = hostinfo.WasRunning
 	}
-	if a.Runs() {
+	switch {
+	case j.Memory: // without a freeze: nothing is lost that the guest has not written yet, and it would come back frozen
+		err = d.backUpWithMemory(ctx, j, a, dir, &n)
+	case a.Runs():
 		f := &freeze{d: d, j: j}
 		if j.NoFreeze || !d.p.Agents.Answers(a) {
 			f = nil
 		}
-		if err = d.backUp(ctx, j, a, dir, f); f != nil && f.whole {
+		if err = d.backUp(ctx, j, a, dir, f, nil); f != nil && f.whole {
 			n.State = hostinfo.WasFrozen
 		} else if f != nil && f.err != nil {
 			n.NotFrozen = f.err.Error()
 		}
-	} else {
+	default:
 		err = d.backUpStopped(ctx, j, dir)
 	}
 	if err == nil {
@@ -91,7 +95,10 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	if n.Time = time.Now().UTC(); j.Keep > 0 {
+	if n.Time.IsZero() {
+		n.Time = time.Now().UTC()
+	}
+	if j.Keep > 0 {
 		n.Expires = n.Time.Add(j.Keep)
 	}
 	_, err = d.shelf.Keep(dir, n)
@@ -131,8 +138,8 @@ func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) error {
 	return from.each(j, from.Description.Spec, func(i int, disk backups.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
 }
 
-// backUp has the process with this host's copy of a running guest write a backup into a directory. f may be nil.
-func (d *Desk) backUp(ctx context.Context, j *job, a pact.Assignment, dir string, f *freeze) error {
+// backUp has the process with this host's copy of a running guest write a backup into a directory. f and m may be nil.
+func (d *Desk) backUp(ctx context.Context, j *job, a pact.Assignment, dir string, f *freeze, m *memory) error {
 	p, err := d.p.Keepers.Keeper(a.Guest).CopyHolder()
 	if err != nil {
 		return err
@@ -144,7 +151,14 @@ func (d *Desk) backUp(ctx context.Context, j *job, a pact.Assignment, dir string
 	if f != nil {
 		set.Near, set.Past = f.begin, sync.OnceFunc(f.end)
 	}
-	told, conn, err := p.Stream(dir, keeper.Series(a.Guest, a.Spec), f != nil)
+	var told *process.BackupJob
+	var conn *os.File
+	if names := keeper.Series(a.Guest, a.Spec); m != nil {
+		set.Memory = m
+		told, conn, err = p.StreamWithMemory(dir, names, m.room)
+	} else {
+		told, conn, err = p.Stream(dir, names, f != nil)
+	}
 	if err != nil {
 		return errors.Join(err, set.Close())
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 )
@@ -36,6 +37,8 @@ func Receive(set *Set, conn *os.File) error {
 				set.Near()
 			}
 			err = r.Answer("", nil)
+		case link.StreamMoment, link.StreamMemory:
+			err = set.takeMemory(h, data)
 		case link.StreamEnd:
 			if set.Past != nil {
 				set.Past()
@@ -51,4 +54,23 @@ func Receive(set *Set, conn *os.File) error {
 			return errors.Join(err, r.Answer("", err))
 		}
 	}
+}
+
+// Memory takes the image of a guest's memory, which is of the same moment as the disks.
+type Memory interface {
+	io.Writer
+	// Moment says that it has just been, and for how long the guest has stood still.
+	Moment(pause time.Duration)
+}
+
+func (s *Set) takeMemory(h link.StreamHeader, data []byte) (err error) {
+	switch {
+	case s.Memory == nil:
+		err = errors.New("the process tells the guest's memory, which nobody has asked for")
+	case h.Kind == link.StreamMoment:
+		s.Memory.Moment(time.Duration(h.Bytes))
+	default:
+		_, err = s.Memory.Write(data)
+	}
+	return err
 }

@@ -27,6 +27,8 @@ type Set struct {
 	about  string  // Describe
 	// Near is called when the moment of the backup is near (link.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
 	Near, Past func()
+	// Memory takes the guest's memory, where that was asked for.
+	Memory Memory
 }
 
 type disk struct {

@@ -183,6 +183,9 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 			return fmt.Errorf("put the restored %s in its place: %w", name, err)
 		}
 	}
+	if err := s.installMemory(ctx, dir, tell); err != nil {
+		return fmt.Errorf("put the snapshot's memory in its place: %w", err)
+	}
 	if err := errors.Join(durable.SyncDir(dir), s.there()); err != nil {
 		return err
 	}

@@ -355,6 +355,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	for _, p := range procs {
 		v.Processes = append(v.Processes, k.seen(p, a))
 	}
+	lent := k.host.holds(k.Guest) != "" // before the files are looked at: a revert may be putting them in their place
 	if v.NeedsDisk() {
 		v.Disk = disks.Read(k.host.Config, a)
 	}
@@ -362,6 +363,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 		v.Waits = k.host.waitsFor(a)
 	}
 	v.Image = k.image(a) // after the processes: one that has ended has left its image by now
+	v.Image.Unread = v.Image.Unread || lent
 	p := plan.Decide(v)
 	if p.Left {
 		k.order = nil
@@ -371,7 +373,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	k.say(ctx, p.Say)
 	k.dismiss(p, procs, a, exists)
 	k.leave(a, p.Left && k.idle)
-	if exists {
+	if exists && !lent {
 		k.clearImages(a)
 	}
 	switch held := k.host.holds(k.Guest); {

@@ -1,7 +1,8 @@
-// Package snapshots keeps the snapshots of guests' disks on this host. A snapshot is a directory with one whole backup (package backups):
+// Package snapshots keeps the snapshots of guests on this host. A snapshot is a directory with one whole backup (package backups):
 //
 //	snapshots/ehr.17/before-upgrade/   17 tells the guest from others of its name
 //	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
+//	    memory.img  memory.sum         if it has the guest's memory
 //
 // Invariants. No snapshot builds on another one, or on the guest's disks. Its directory has its name only while it is whole and durable.
 package snapshots
@@ -157,8 +158,14 @@ func (s *Shelf) Delete(n hostinfo.Snapshot) error {
 	return os.RemoveAll(to)
 }
 
-// SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it.
+// SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no
+// other guest can go on from it, and it has this one's secrets.
 func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
+	for _, name := range []string{memoryFile, sumFile} {
+		if err := os.Remove(filepath.Join(s.Path(n), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
 	dir := filepath.Join(s.deleted, fmt.Sprintf("%s-%d.snapshots", n.Guest, n.Created))
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 // Image is what this host knows of its image of a suspended guest's memory.
 type Image struct {
 	Whole bool // its file is there
-	// Unread says that nobody could look whether it is.
+	// Unread says that nobody could look whether it is, or that the files are not the keeper's just now.
 	Unread bool
 	// Unusable is why the process that wrote or read it has failed; "": none has.
 	Unusable string

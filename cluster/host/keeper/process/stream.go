@@ -1,6 +1,7 @@
 package process
 
 import (
+	"errors"
 	"os"
 
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -9,7 +10,19 @@ import (
 // Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backups.Receive). names say which disks;
 // "": that one is left out. path stands for the copy in the process's status and in its event. With near the process waits shortly before that moment
 // (link.StreamNear).
-func (p *Process) Stream(path string, names []string, near bool) (job *BackupJob, conn *os.File, err error) {
+func (p *Process) Stream(path string, names []string, near bool) (*BackupJob, *os.File, error) {
+	return p.stream(path, names, func(o *link.Order) { o.Near = near })
+}
+
+// StreamWithMemory is Stream with the guest's memory of the same moment. room is link.Order.MemoryRoom.
+func (p *Process) StreamWithMemory(path string, names []string, room int64) (*BackupJob, *os.File, error) {
+	if !p.Follows(link.BackupMemory) { // until level 3
+		return nil, nil, errors.New("the guest's process is of an earlier version, which can't tell its memory: bring it to the installed one with `pollux guest renew`")
+	}
+	return p.stream(path, names, func(o *link.Order) { o.MemoryRoom = room })
+}
+
+func (p *Process) stream(path string, names []string, complete func(*link.Order)) (job *BackupJob, conn *os.File, err error) {
 	if !p.Follows(link.BackupStreams) {
 		return nil, nil, ErrNoSeries
 	}
@@ -17,7 +30,7 @@ func (p *Process) Stream(path string, names []string, near bool) (job *BackupJob
 	err = p.orderBackup(job, func() (orders []link.Message, err error) {
 		conn, orders, err = connect(names)
 		for _, m := range orders {
-			m.Order.Near = near
+			complete(m.Order)
 		}
 		return orders, err
 	})

@@ -1,0 +1,97 @@
+package restores
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/host/watch"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// blocksRoom is what a fork may keep of the disks, in bytes. It needs them only while their last changes are copied.
+const blocksRoom = 256 << 20
+
+// forkRoom is how much a fork may keep of what a guest overwrites, on a host that can spare so much memory. A guest that runs alone is copied whole
+// beside that.
+func forkRoom(a pact.Assignment, spare uint64) (int64, error) {
+	size := a.Spec.MemoryBytes
+	copied, least := uint64(0), size/8
+	if a.Mode != pact.Protected {
+		copied, least = size, size+blocksRoom/8
+	}
+	if spare < least {
+		return 0, fmt.Errorf("a snapshot with memory may take %s of the host's own, and that can spare %s: free memory there, or leave the guest's out", hosting.Size(least), hosting.Size(spare))
+	}
+	return int64(min(spare, size+blocksRoom) - copied), nil
+}
+
+// memory is that of a snapshot that is being made. It is a backups.Memory.
+type memory struct {
+	*snapshots.NewMemory
+	room int64
+	j    *job
+	of   *hostinfo.Snapshot
+}
+
+func (m *memory) Moment(pause time.Duration) {
+	m.of.Memory, m.of.Time, m.of.PauseSeconds = true, time.Now().UTC(), pause.Seconds()
+	m.j.step("copies the memory")
+}
+
+// backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.
+func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
+	if err := MayKeepMemory(a, d.p.Config.Name); err != nil {
+		return err
+	}
+	m := &memory{j: j, of: n}
+	if m.room, err = forkRoom(a, spareMemory()); err != nil {
+		return err
+	}
+	if m.NewMemory, err = snapshots.BeginMemory(dir); err != nil {
+		return err
+	}
+	defer m.Close()
+	unchanged := func() error {
+		if now, _ := d.p.Node.Guest(a.Guest); len(now.Spec.Unlike(a.Spec)) > 0 {
+			return errors.New("the guest's hardware was changed meanwhile: give the order again")
+		}
+		return nil
+	}
+	defer j.watch(ctx, func() error {
+		if spareMemory() == 0 {
+			return errors.New("the host runs short of memory, which its guests need")
+		}
+		return unchanged()
+	})()
+	if err := d.backUp(ctx, j, a, dir, nil, m); err != nil {
+		return err
+	}
+	return errors.Join(unchanged(), m.Finish())
+}
+
+// spareMemory is what this host can spare, in bytes. One that does not say has enough.
+func spareMemory() uint64 {
+	if spare, known := watch.ReadMemory("/proc").Spare(); known {
+		return spare
+	}
+	return 1 << 62
+}
+
+// stageMemory writes the memory of a snapshot beside the disks of a revert.
+func stageMemory(ctx context.Context, j *job, s pact.Spec, from *opened, staged *disks.Staged) error {
+	if err := from.FitsMemory(s); err != nil {
+		return err
+	}
+	j.step("writes the memory")
+	if err := staged.WriteMemory(func(to io.Writer) error { return from.memory.CopyTo(ctx, to, j.tell) }); err != nil {
+		return fmt.Errorf("copy the snapshot's memory: %w; %s", err, disksAlone)
+	}
+	return nil
+}

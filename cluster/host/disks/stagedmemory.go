@@ -1,0 +1,59 @@
+package disks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/link"
+)
+
+// stagedMemory is the image of the guest's memory among staged disks.
+const stagedMemory = "memory.img"
+
+// WriteMemory adds the image that the command's MemoryOf speaks of, which write writes.
+func (s *Staged) WriteMemory(write func(io.Writer) error) error {
+	f, err := os.OpenFile(filepath.Join(s.dir, stagedMemory), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = write(&durable.Steady{File: f}); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// installMemory makes the image, if there is one, that of a guest which is suspended on the disks that have just been put in their place.
+func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, all int64)) error {
+	r := s.Command.Restoration
+	if r == nil || r.MemoryOf == nil {
+		return nil
+	}
+	spec := *r.MemoryOf
+	stamps := make([]string, len(spec.AllDisks()))
+	for i, d := range spec.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		f, err := os.Open(Path(dir, spec, i))
+		if err != nil {
+			return err
+		}
+		stamps[i], err = durable.Stamp(f, int64(d.SizeBytes), i >= len(spec.Disks), ctx.Err)
+		if err = errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	b, err := json.Marshal(stamps)
+	if err == nil {
+		err = durable.WriteFile(link.RestoredFile(dir, s.Term), b, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	return replace(ctx, filepath.Join(s.dir, stagedMemory), link.MemoryFile(dir, s.Term), tell)
+}

@@ -1,0 +1,97 @@
+package snapshots
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+)
+
+// Only a guest's process reads the image of a memory, and checks it. The sum beside it tells of damage before a revert has given anything up.
+const memoryFile, sumFile = "memory.img", "memory.sum"
+
+// NewMemory is the image of a guest's memory that is being written.
+type NewMemory struct {
+	file durable.Steady
+	sum  *xxh3.Hasher
+}
+
+// BeginMemory begins one in a directory of Shelf.Begin. Close has to follow.
+func BeginMemory(dir string) (*NewMemory, error) {
+	f, err := os.OpenFile(filepath.Join(dir, memoryFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return &NewMemory{durable.Steady{File: f}, xxh3.New()}, nil
+}
+
+func (m *NewMemory) Write(p []byte) (int, error) { return io.MultiWriter(&m.file, m.sum).Write(p) }
+
+// Finish makes it durable.
+func (m *NewMemory) Finish() error {
+	if m.file.Written == 0 {
+		return errors.New("the guest's process has not told its memory")
+	}
+	if err := m.file.File.Sync(); err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(filepath.Dir(m.file.File.Name()), sumFile), sumText(m.sum), 0o600)
+}
+
+// Close closes the file.
+func (m *NewMemory) Close() error { return m.file.File.Close() }
+
+func sumText(h *xxh3.Hasher) []byte { return fmt.Appendf(nil, "xxh3 %x\n", h.Sum128().Bytes()) }
+
+// Memory is the image of a snapshot. It can be read also when that has been deleted.
+type Memory struct {
+	Bytes int64
+	file  *os.File
+	sum   []byte
+}
+
+// OpenMemory opens the image in a snapshot's directory. Close has to follow.
+func OpenMemory(dir string) (*Memory, error) {
+	sum, err := os.ReadFile(filepath.Join(dir, sumFile))
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.Open(filepath.Join(dir, memoryFile))
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &Memory{info.Size(), f, sum}, nil
+}
+
+// CopyTo copies all of it, and fails if that is not what was written.
+func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all int64)) error {
+	const piece = 1 << 20
+	sum, buf := xxh3.New(), make([]byte, piece)
+	for at := int64(0); at < m.Bytes; at += piece {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if _, err := io.CopyBuffer(io.MultiWriter(to, sum), io.NewSectionReader(m.file, at, piece), buf); err != nil {
+			return err
+		}
+		tell(min(at+piece, m.Bytes), m.Bytes)
+	}
+	if !bytes.Equal(sumText(sum), m.sum) {
+		return errors.New("its file is damaged")
+	}
+	return nil
+}
+
+// Close closes the file.
+func (m *Memory) Close() error { return m.file.Close() }

@@ -1,0 +1,118 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/replica/suspend"
+)
+
+// forkLook is how often a snapshot looks whether the fork of a drill has ended.
+const forkLook = 100 * time.Millisecond
+
+var errSnapshotRoom = errors.New("the guest has overwritten more meanwhile than this host's memory has room to keep: free memory there, or choose a quieter hour")
+
+// snapshot is a backup with the guest's memory. Its moment is that of a fork, which this process reads itself. It is a store.Frozen.
+type snapshot struct {
+	p      *process
+	memory link.MemoryStream
+	room   int64 // for the fork, in bytes
+
+	ctx    context.Context
+	tell   func(done, all int64)
+	alone  bool // the guest ran here when the order came
+	header suspend.Header
+
+	copied *fork.Copy // of a guest that runs here
+	origin *fork.Origin
+	conn   net.Conn
+	served chan error // why the fork is over
+	*fork.Fork
+}
+
+// take is store.Store.Backup with the memory.
+func (s *snapshot) take(ctx context.Context, to []store.Target, tell func(done, all int64)) error {
+	s.ctx, s.tell, s.alone = ctx, tell, s.p.roles.Engine() != nil
+	fixed, err := s.p.store.FixedStamps(ctx.Err)
+	if err != nil {
+		return err
+	}
+	s.header.Moment = suspend.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
+	err = s.p.store.BackupAt(ctx, s, to, tell)
+	if errors.Is(s.close(), fork.ErrNoRoom) {
+		return errSnapshotRoom
+	}
+	return err
+}
+
+// Freeze forks the guest.
+func (s *snapshot) Freeze() (err error) {
+	ram := s.p.machine.RAM()
+	memory := io.NewSectionReader(ram, 0, int64(ram.Size()))
+	var pause time.Duration
+	if s.alone {
+		if s.copied, err = fork.NewCopy(memory); err != nil {
+			return err
+		}
+		s.serve(s.copied.Reader())
+		if pause, err = s.p.forkAlone(s.ctx, s.origin, s.copied); err != nil {
+			return err
+		}
+	} else {
+		side := s.p.roles.Side()
+		for side.Forked() && throttle.Sleep(s.ctx, forkLook) {
+		}
+		if err := s.ctx.Err(); err != nil {
+			return err
+		}
+		s.serve(memory)
+		side.Fork(s.origin)
+	}
+	if s.Fork, err = fork.Open(s.conn, 0); err != nil {
+		return err
+	}
+	s.header.State, s.header.Stood = s.State, time.Now().Add(s.Arrived-fencing.Boot())
+	return s.memory.Moment(pause)
+}
+
+func (s *snapshot) serve(memory *io.SectionReader) {
+	var there net.Conn
+	s.conn, there = net.Pipe()
+	s.origin, s.served = fork.NewOrigin(s.ctx, there, memory, s.p.store.Readers(), s.room), make(chan error, 1)
+	go func() { s.served <- s.origin.Serve() }()
+}
+
+// Thaw tells the memory, and ends the fork.
+func (s *snapshot) Thaw() error {
+	s.origin.ForgetDisks()
+	err := suspend.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
+		s.tell(int64(bytes), int64(s.header.MemoryBytes))
+		return nil
+	})
+	if err == nil {
+		_ = s.close() // all has been read
+	}
+	return err
+}
+
+// close frees all that the fork has taken, and says why it is over.
+func (s *snapshot) close() (why error) {
+	if s.origin != nil {
+		s.conn.Close()
+		s.origin.Drop(errors.New("the snapshot needs it no more"))
+		s.origin, why = nil, <-s.served
+	}
+	if s.copied != nil {
+		_ = s.copied.Close() // it fails only for what was never mapped
+		s.copied = nil
+	}
+	return why
+}

@@ -1,0 +1,122 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+// These are parts of TestSuspend: a guest that goes back to a snapshot with its memory is resumed.
+
+// snapshot gives an order about one.
+func (s *sleeper) snapshot(wanted bool, says, verb string, more ...string) {
+	s.t.Helper()
+	out, err := s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", "snapshot", verb, s.name}, more...)...)
+	if err != nil {
+		out += err.Error()
+	}
+	if (err == nil) != wanted || !strings.Contains(out, says) {
+		s.t.Fatalf("snapshot %s %v does not say %q:\n%s", verb, more, says, out)
+	}
+}
+
+// keep makes a snapshot while the guest writes to its disk. The connection that is returned has said nothing since, so it goes on after a revert.
+func (s *sleeper) keep(name string) (kept *sleeper, goesOn func(), n console.Snapshot) {
+	s.t.Helper()
+	kept = &sleeper{t: s.t, stage: s.stage, name: s.name, conn: connect(s.t, s.stage)}
+	kept.learn(name)
+	goesOn = kept.busy()
+	s.snapshot(true, "yes", "create", name, "--memory")
+	all := s.await("the snapshot was listed", func(g *console.Guest) bool {
+		return slices.ContainsFunc(g.Snapshots, func(n console.Snapshot) bool { return n.Name == name })
+	}).Snapshots
+	s.learn("gone wrong")
+	return kept, goesOn, all[len(all)-1]
+}
+
+func (s *sleeper) keptMemory(n console.Snapshot) string {
+	s.t.Helper()
+	all, _ := filepath.Glob(filepath.Join(s.stage.Lab.Dir, n.Host, "state", "snapshots", "*", n.Name, "memory.img"))
+	if len(all) != 1 {
+		s.t.Fatalf("%s has %v", n.Host, all)
+	}
+	return all[0]
+}
+
+func (s *sleeper) goesBack(replica string) {
+	t, before := s.t, s.protected()
+	s.snapshot(false, "taken from its replica", "create", "x", "--memory", "--host", before.Primary)
+	kept, goesOn, n := s.keep("protected")
+	if now := s.protected(); now.Term != before.Term || n.Host != replica || !n.Memory || n.PauseSeconds != 0 {
+		t.Errorf("term %d after %d: %+v", now.Term, before.Term, n)
+	}
+	if info, err := os.Stat(s.keptMemory(n)); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("%+v, %v", info, err)
+	}
+	last := s.ask("LEDGER.TIME").Number
+	s.must("", "stop", "--force", "--yes")
+	s.snapshot(false, "only a guest that runs", "create", "x", "--memory")
+	s.must("", "set", "--cpus", "2")
+	s.snapshot(false, "has changed since: number of processors", "revert", n.Name, "--yes")
+	s.snapshot(true, "gets the disks of", "revert", n.Name, "--disks-only", "--dry-run")
+	s.must("", "set", "--cpus", "1")
+
+	// The host loses its power when the cluster has decided, and the disks can't take their place yet.
+	blocks := filepath.Join(s.file(replica, "changes"), "in the way")
+	if err := os.RemoveAll(filepath.Dir(blocks)); err != nil || os.MkdirAll(blocks, 0o700) != nil {
+		t.Fatal(err)
+	}
+	s.snapshot(true, "the disks and the memory", "revert", n.Name, "--yes", "--start", "--no-wait")
+	s.await("the revert was stuck", func(g *console.Guest) bool {
+		return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
+	})
+	s.power(replica, false)
+	if err := os.Remove(blocks); err != nil {
+		t.Fatal(err)
+	}
+	s.power(replica, true)
+	if g := s.protected(); g.Primary != replica {
+		t.Errorf("it goes on on %s", g.Primary)
+	}
+	s.conn = kept.conn
+	s.knows(n.Name)
+	if now := s.ask("LEDGER.TIME").Number; now < last {
+		t.Errorf("the guest's clock has gone back by %v", time.Duration(last-now)*time.Microsecond)
+	}
+	goesOn()
+	s.noImages(replica)
+	if err := s.stage.AwaitVoters(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *sleeper) goesBackAlone(host string) {
+	t := s.t
+	kept, goesOn, n := s.keep("alone")
+	t.Logf("the guest has stood still for %.1f ms", n.PauseSeconds*1000)
+	if n.Host != host || n.PauseSeconds <= 0 {
+		t.Errorf("%+v", n)
+	}
+	s.must("suspended, term", "suspend")
+
+	image := s.keptMemory(n)
+	whole, err := os.ReadFile(image)
+	if err != nil || os.WriteFile(image, whole[:len(whole)-1], 0o600) != nil {
+		t.Fatal(err)
+	}
+	s.snapshot(false, "nothing was changed", "revert", n.Name, "--yes")
+	s.must("its memory is saved on "+host, "status")
+	if err := os.WriteFile(image, whole, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	s.snapshot(true, "the disks and the memory", "revert", n.Name, "--yes")
+	s.must("primary "+host, "resume")
+	s.conn = kept.conn
+	s.knows(n.Name)
+	goesOn()
+}
