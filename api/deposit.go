@@ -58,14 +58,25 @@ func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
 	return s.d.Guests().Sites.Offer(r.Context(), t, p), nil
 }
 
-func (s *Server) putCopy(r *http.Request, t *site.Site) (any, error) {
-	at, err := strconv.ParseInt(r.PathValue("at"), 10, 64)
-	if err != nil {
-		return nil, console.Errorf(console.CodeInvalid, "the place in the image is no number")
+// withBytes answers a request whose body is for a place in an image.
+func withBytes(take func(_ context.Context, _ *site.Site, guest, sum string, at int64, body []byte) sites.Answer) func(*http.Request, *site.Site) (any, error) {
+	return func(r *http.Request, t *site.Site) (any, error) {
+		at, err := strconv.ParseInt(r.PathValue("at"), 10, 64)
+		if err != nil {
+			return nil, console.Errorf(console.CodeInvalid, "the place in the image is no number")
+		}
+		// What has come before the line broke, or the time for a request ran out, is kept.
+		body, cut := io.ReadAll(r.Body)
+		a := take(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, body)
+		a.Busy = a.Busy || cut != nil
+		return a, nil
 	}
-	// What has come before the line broke, or the time for a request ran out, is kept.
-	data, cut := io.ReadAll(r.Body)
-	a := s.d.Guests().Sites.Put(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, data)
-	a.Busy = a.Busy || cut != nil
-	return a, nil
+}
+
+func (s *Server) putCopy(r *http.Request, t *site.Site) (any, error) {
+	return withBytes(s.d.Guests().Sites.Put)(r, t)
+}
+
+func (s *Server) followRecipe(r *http.Request, t *site.Site) (any, error) {
+	return withBytes(s.d.Guests().Sites.Follow)(r, t)
 }

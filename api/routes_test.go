@@ -130,6 +130,7 @@ var allowed = map[string]string{
 	"POST /api/v1/deposit/greet":                    "anybody",
 	"POST /api/v1/deposit/offer":                    "anybody",
 	"POST /api/v1/deposit/bytes/{guest}/{sum}/{at}": "anybody",
+	"POST /api/v1/deposit/sums/{guest}/{sum}/{at}":  "anybody",
 	"GET /livez":                                    "anybody",
 	"GET /metrics":                                  "viewer auditor operator administrator",
 	"GET /readyz":                                   "viewer auditor operator administrator",

@@ -27,7 +27,7 @@ var seen = map[string]string{
 		backupplan.Running: Host
 		backupplan.Status: Undeleted
 		site.Copy: Error Guest
-		site.From: Directory Host
+		site.From: Directory Host ReuseBackups
 		site.Settings: Name
 		site.Taken: Error Guest Warnings
 		site.To: Address Guests

@@ -66,6 +66,7 @@ func maxAgeFlag(cmd *cobra.Command) *string {
 }
 
 func (p *program) siteAcceptCommand() *cobra.Command {
+	var from console.SiteFrom
 	var dir, quota, keep, file string
 	cmd := &cobra.Command{
 		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Have this host take the copies of another site",
@@ -78,7 +79,9 @@ The same command again changes the settings and replaces the token.`,
 		if dir == "" || quota == "" || file == "" {
 			return usagef("give --directory, --quota and --token-file")
 		}
-		from := console.SiteFrom{Directory: filepath.Clean(dir)}
+		if from.Directory = filepath.Clean(dir); from.ReuseBackups != "" {
+			from.ReuseBackups = filepath.Clean(from.ReuseBackups)
+		}
 		if from.QuotaBytes, err = siteBytes("quota", quota); err != nil {
 			return err
 		}
@@ -104,6 +107,8 @@ The same command again changes the settings and replaces the token.`,
 	f.StringVar(&dir, "directory", "", "where this host keeps the copies; it has to exist")
 	f.StringVar(&quota, "quota", "", "how much room they may take, like 2T")
 	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "how far back the copies reach at least")
+	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "to fail back: what this host has in the disks of deleted guests of the same names is not sent")
+	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "to fail back: what the guests' newest backups in this directory have is not sent")
 	f.StringVar(&file, "token-file", "", "a new file for the token")
 	return p.withOutput(cmd)
 }

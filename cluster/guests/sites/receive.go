@@ -37,6 +37,10 @@ type Answer struct {
 	Has    int       `json:"has,omitempty"`
 	Have   []int64   `json:"have,omitempty"`
 	Newest time.Time `json:"newest,omitzero"`
+	// Seeded says that parts of the images may be here, so that they are wanted as recipes. Made and Lacks are what has come of one (backups.Recipe).
+	Seeded bool   `json:"seeded,omitempty"`
+	Made   int64  `json:"made,omitempty"`
+	Lacks  []bool `json:"lacks,omitempty"`
 	// Refused says why not. With Damaged it is of no use to send that backup again.
 	Refused   string `json:"refused,omitempty"`
 	Damaged   bool   `json:"damaged,omitempty"`
@@ -48,17 +52,23 @@ type depot struct {
 	heard time.Time // when the site last showed its token; guarded by Sites.mu
 
 	turn     chan struct{}
-	used     int64                        // bytes
-	swept    time.Time                    //
-	expected map[string]*backups.Delivery // by guest
-	failed   map[string]error             // what an inspection has found, until the sender has heard it
+	used     int64                // bytes
+	swept    time.Time            //
+	expected map[string]*delivery // by guest
+	failed   map[string]error     // what an inspection has found, until the sender has heard it
+}
+
+// delivery is a parcel whose bytes are expected.
+type delivery struct {
+	*backups.Delivery
+	seeds map[string][]seed // by the sums of its images
 }
 
 func (s *Sites) depot(name string) *depot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.depots[name] == nil {
-		s.depots[name] = &depot{turn: make(chan struct{}, 1), expected: map[string]*backups.Delivery{}, failed: map[string]error{}}
+		s.depots[name] = &depot{turn: make(chan struct{}, 1), expected: map[string]*delivery{}, failed: map[string]error{}}
 	}
 	return s.depots[name]
 }
@@ -177,7 +187,8 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backups.Parcel) Answe
 		s.turnDown(ctx, t, p.Guest, err)
 		return refused(err)
 	}
-	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time}
+	seeded := d.expected[p.Guest] != nil && len(d.expected[p.Guest].seeds) > 0
+	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded}
 }
 
 // turnDown has people at this site see why a copy does not arrive.
@@ -219,7 +230,7 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 	})
 	if err == nil && next.Missing() > 0 {
 		if err = d.takes(t, next.Missing()); err == nil {
-			d.expected[p.Guest] = next
+			d.expected[p.Guest] = &delivery{next, s.seeds(t, p)}
 		}
 	}
 	return next, err
@@ -255,6 +266,26 @@ func (d *depot) takes(t *site.Site, bytes int64) error {
 
 // Put takes the next bytes of an image that was offered.
 func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int64, data []byte) Answer {
+	return s.put(ctx, t, guest, func(d *depot, next *delivery) (Answer, error) { return Answer{}, s.append(t, d, next, sum, at, data) })
+}
+
+// Follow takes a recipe for the next bytes of an image that was offered.
+func (s *Sites) Follow(ctx context.Context, t *site.Site, guest, sum string, at int64, recipe []byte) Answer {
+	r, err := backups.DecodeRecipe(recipe)
+	if err != nil {
+		return refused(err)
+	}
+	return s.put(ctx, t, guest, func(d *depot, next *delivery) (Answer, error) {
+		data, lacks := follow(r, at, next.seeds[sum])
+		if len(data) == 0 {
+			return Answer{Lacks: lacks}, nil
+		}
+		return Answer{Made: int64(len(data)), Lacks: lacks}, s.append(t, d, next, sum, at, data)
+	})
+}
+
+// put does something with the delivery of a guest, when it is the request's turn.
+func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*depot, *delivery) (Answer, error)) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
 	}
@@ -267,16 +298,24 @@ func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int
 	if next == nil { // as after a restart of this daemon
 		return Answer{Busy: true}
 	}
-	err := d.takes(t, int64(len(data)))
-	if err == nil {
-		err = s.inFolders(t, guest, func(f backups.Folders) error { return f.Append(next, sum, at, data) })
-	}
+	a, err := do(d, next)
 	if err != nil {
 		delete(d.expected, guest) // the next offer looks at the files again
 		return refused(err)
 	}
-	d.used += int64(len(data))
-	return Answer{}
+	return a
+}
+
+// append adds bytes to an image, if the site has room for them.
+func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at int64, data []byte) error {
+	if err := d.takes(t, int64(len(data))); err != nil {
+		return err
+	}
+	err := s.inFolders(t, next.Guest, func(f backups.Folders) error { return f.Append(next.Delivery, sum, at, data) })
+	if err == nil {
+		d.used += int64(len(data))
+	}
+	return err
 }
 
 // admit inspects a delivery, and has it count.

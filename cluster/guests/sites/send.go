@@ -223,7 +223,7 @@ func (l *line) send(ctx context.Context, guest string, b *backupplan.Backup) err
 		case a.Has >= 0 && a.Has < number-1:
 			number = a.Has + 1
 		default:
-			err = l.upload(ctx, dir, b, p, a.Have)
+			err = l.upload(ctx, dir, b, p, a)
 		}
 		if err != nil {
 			return err
@@ -246,29 +246,30 @@ func (l *line) arrived(ctx context.Context, guest string, b *backupplan.Backup, 
 }
 
 // upload sends what the site lacks of a parcel, until it has all or wants to be asked again.
-func (l *line) upload(ctx context.Context, dir *os.Root, b *backupplan.Backup, p backups.Parcel, have []int64) error {
+func (l *line) upload(ctx context.Context, dir *os.Root, b *backupplan.Backup, p backups.Parcel, offered Answer) error {
 	var done, all int64
+	have := offered.Have
 	for k, i := range p.Images {
 		if len(have) != len(p.Images) || have[k] < 0 || have[k] > i.Bytes {
 			return errors.New("the other site asks for what the backup does not have")
 		}
 		done, all = done+have[k], all+i.Bytes
 	}
-	chunk := make([]byte, min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax))
 	var told time.Time
 	for k, i := range p.Images {
+		next := l.asBytes(dir, p, i)
+		if offered.Seeded {
+			next = l.asRecipes(dir, p, i)
+		}
 		for at := have[k]; at < i.Bytes; {
 			if !l.mine(p.Guest, b) {
 				return errNotMine
 			}
-			data := chunk[:min(int64(len(chunk)), i.Bytes-at)]
-			if err := readAt(dir, p.File(i), data, at); err != nil {
-				return fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
-			}
-			if a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data); err != nil || a.Busy {
+			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax)))
+			if err != nil || a.Busy {
 				return err
 			}
-			at, done = at+int64(len(data)), done+int64(len(data))
+			at, done = at+a.Made, done+a.Made
 			if time.Since(told) > tellEvery {
 				// Without a majority nobody sees how far it is, and it goes on all the same.
 				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
@@ -277,6 +278,43 @@ func (l *line) upload(ctx context.Context, dir *os.Root, b *backupplan.Backup, p
 		}
 	}
 	return nil
+}
+
+// carrier sends up to room bytes of an image, of which the site has at. Made in the answer is how much more it has then.
+type carrier func(ctx context.Context, at int64, room int) (Answer, error)
+
+// asBytes sends all of an image.
+func (l *line) asBytes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier {
+	return func(ctx context.Context, at int64, room int) (Answer, error) {
+		data := make([]byte, min(int64(room), i.Bytes-at))
+		if err := readAt(dir, p.File(i), data, at); err != nil {
+			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
+		}
+		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
+		a.Made = int64(len(data))
+		return a, err
+	}
+}
+
+// asRecipes sends those clusters of an image that the site does not find among what it has.
+func (l *line) asRecipes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier {
+	var book *backups.Cookbook
+	return func(ctx context.Context, at int64, room int) (a Answer, err error) {
+		if book == nil {
+			book, err = backups.NewCookbook(dir, p, i, at)
+		}
+		var r backups.Recipe
+		if err == nil {
+			r, err = book.Next(min(room, ChunkMax-backups.RecipeBytes))
+		}
+		if err != nil {
+			return a, fmt.Errorf("%w: %w", errGone, err)
+		}
+		if a, err = l.ask(ctx, fmt.Sprintf("sums/%s/%s/%d", p.Guest, i.Sum, at), r.Encode()); err != nil || a.Busy {
+			return a, err
+		}
+		return a, book.Heard(r, a.Made, a.Lacks)
+	}
 }
 
 // readAt keeps no file open while the line is waited for: a series that its plan deletes frees its room at once, and on NFS leaves no folder behind.

@@ -1,5 +1,5 @@
-// Package sites sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), and has guests restored from them
-// (takeover.go). Package site decides.
+// Package sites sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), partly from what is here
+// already (seeds.go), and has guests restored from them (takeover.go). Package site decides.
 //
 // Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
 // that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
@@ -258,6 +258,9 @@ func (s *Sites) Accept(ctx context.Context, set site.Settings, operator string) 
 	defer cancel()
 	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
 		return "", refuse("%s can't keep copies in %s: %w", set.From.Host, plain.Shell(set.From.Directory), err)
+	}
+	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.findsBackups(&t) }); err != nil {
+		return "", refuse("%s can't reuse the backups in %s: %w", set.From.Host, plain.Shell(set.From.ReuseBackups), err)
 	}
 	token = credential{s.p.Identity.CAFingerprint(), set.From.Host, set.Name, rand.Text()}.text()
 	t.Secret = hash(token)

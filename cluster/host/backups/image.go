@@ -180,6 +180,16 @@ func Open(path string) (*Chain, error) {
 	return openChain(dir, filepath.Base(path))
 }
 
+// OpenIn opens a backup whose image lies in a directory, or below it.
+func OpenIn(dir *os.Root, path string) (*Chain, error) {
+	folder, err := dir.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	return openChain(folder, filepath.Base(path))
+}
+
 func openChain(dir *os.Root, name string) (_ *Chain, err error) {
 	c := &Chain{}
 	defer func() {

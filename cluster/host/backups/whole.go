@@ -84,6 +84,30 @@ func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
 	return w, nil
 }
 
+// Newest finds the backup of a guest that is of the latest moment, in a directory or in a plan's folders there, whoever has made it. Its images are
+// named by their disks, and below dir. What can't be read is passed over.
+func Newest(dir *os.Root, guest string) (images map[string]string) {
+	var newest time.Time
+	folders, _ := fs.Glob(dir.FS(), guest+".*") // no guest's name is a pattern
+	for _, name := range append(folders, ".") {
+		folder, err := dir.OpenRoot(name)
+		if err != nil {
+			continue
+		}
+		w, err := OpenWhole(folder, guest, 0)
+		if folder.Close(); err != nil {
+			continue
+		}
+		if w.Close(); !w.Time.Before(newest) {
+			newest, images = w.Time, map[string]string{}
+			for disk, c := range w.Disks {
+				images[disk] = path.Join(name, c.images[0].name)
+			}
+		}
+	}
+	return images
+}
+
 // open opens the images of a backup, by the names of their disks.
 func (w *Whole) open(dir *os.Root, images map[string]string) error {
 	var first *image

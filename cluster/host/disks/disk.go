@@ -330,6 +330,25 @@ func clearPlace(path string, d pact.DiskSpec) error {
 // deletedDir has the disks of deleted guests.
 func deletedDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "deleted") }
 
+// Deleted finds the disks that the last deleted guest of a name has left on this host: their files, by the disks' Names.
+func Deleted(cfg *config.Config, guest string) map[string]string {
+	var last uint64
+	files := map[string]string{}
+	all, _ := filepath.Glob(filepath.Join(deletedDir(cfg), guest+"-*", "*.raw"))
+	for _, path := range all {
+		number, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(filepath.Dir(path)), guest+"-"), ".")
+		created, err := strconv.ParseUint(number, 10, 64)
+		if err != nil || created < last { // err: it is of a guest whose name begins like this one's
+			continue
+		}
+		if created > last {
+			clear(files)
+		}
+		last, files[strings.TrimSuffix(filepath.Base(path), ".raw")] = created, path
+	}
+	return files
+}
+
 // SetAside moves a deleted guest's disks to a place where nothing uses them, until an operator removes them. Those of a trial are deleted.
 func SetAside(cfg *config.Config, guest string, created uint64) error {
 	dir := cfg.GuestDir(guest)

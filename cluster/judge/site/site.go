@@ -66,6 +66,10 @@ type From struct {
 	QuotaBytes int64  `json:"quota_bytes"`
 	// KeepSeconds is how far back the copies reach at least; 0: DefaultKeep.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
+	// What the host has of a guest from the time when it ran here is not sent again: with ReuseDisks the disks of the deleted guest of its name, and with
+	// ReuseBackups its newest backup in that directory.
+	ReuseDisks   bool   `json:"reuse_disks,omitempty"`
+	ReuseBackups string `json:"reuse_backups,omitempty"`
 }
 
 // Complete fills in the defaults, and says what is wrong.
@@ -78,6 +82,9 @@ func (s *Settings) Complete() error {
 		errs = append(errs, s.To.check())
 	default:
 		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), complete(&s.From.KeepSeconds, DefaultKeep, "the time for which copies are kept"))
+		if s.From.ReuseBackups != "" {
+			errs = append(errs, backupplan.CheckDirectory(s.From.ReuseBackups))
+		}
 		if s.From.QuotaBytes <= 0 {
 			errs = append(errs, errors.New("give a quota: how much room the site's copies may take"))
 		}
