@@ -64,7 +64,7 @@ func DecodeRecipe(b []byte) (r Recipe, err error) {
 // Follow makes the bytes of the image from at on, as far as nothing is missing. seeds are disks that may have the same in the same place. lacks says of
 // each cluster whether it has to be sent.
 func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool) {
-	b, stuck := make([]byte, ClusterBytes), at < 0
+	b, sent, stuck := make([]byte, ClusterBytes), r.Data, at < 0
 	for _, c := range r.Clusters {
 		has := !c.Sent && c.Sum != [sumBytes]byte{} && slices.ContainsFunc(seeds, func(seed io.ReaderAt) bool {
 			n, _ := seed.ReadAt(b, int64(c.Number)*ClusterBytes) // the sum decides: a seed may be shorter, or damaged
@@ -77,8 +77,8 @@ func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool
 		case has:
 			data = append(data, b[within:]...)
 		case c.Sent:
-			n := min(len(r.Data), ClusterBytes-within)
-			data, r.Data, stuck = append(data, r.Data[:n]...), r.Data[n:], within+n < ClusterBytes
+			n := min(len(sent), ClusterBytes-within)
+			data, sent, stuck = append(data, sent[:n]...), sent[n:], within+n < ClusterBytes
 		default:
 			stuck = true
 		}
