@@ -56,6 +56,7 @@ func crowd(guests int) view {
 		}
 		v.status.Guests = append(v.status.Guests, console.Guest{Name: name, State: "protected", Desired: pact.DesiredRunning, Processes: []console.Process{{Host: "a", Status: s}, {Host: "b", Status: s}}})
 		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}
+		v.status.Guests[i].SnapshotSchedule = &console.SnapshotSchedule{Last: time.Unix(3000, 0)}
 		v.status.Guests[i].Snapshots = []console.Snapshot{{Host: "b", Bytes: 100}, {Host: "b", Bytes: 23}}
 		v.status.Guests[i].DiskJobs = []console.DiskJob{{Kind: "clone", Bytes: 1, OfBytes: 2}}
 		v.status.Guests[i].Drill = &drill.Status{Record: drill.Record{Last: &drill.Result{State: drill.Failed}, Passed: time.Unix(3000, 0), AnswerSeconds: 0.5}}
@@ -88,6 +89,7 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_ready{guest="guest-1"} 1`,
 		`pollux_guest_filled_ratio{guest="guest-1"} 0.25`,
 		`pollux_guest_backup_timestamp_seconds{guest="guest-1"} 1000`,
+		`pollux_guest_snapshot_scheduled_timestamp_seconds{guest="guest-1"} 3000`,
 		`pollux_guest_snapshot_bytes{guest="guest-1",host="b"} 123`,
 		`pollux_guest_disk_job_ratio{guest="guest-1",kind="clone"} 0.5`,
 		`pollux_guest_backup_bytes{guest="guest-1"} 4096`,

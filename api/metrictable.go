@@ -16,6 +16,7 @@ var metricTable = []metric{
 	{"pollux_guest_state", gauge, []string{"guest", "state"}, "1, with the guest's state as a label."},
 	{"pollux_guest_filled_ratio", gauge, []string{"guest"}, "How much of a replica that is being filled is there."},
 	{"pollux_guest_snapshot_bytes", gauge, []string{"guest", "host"}, "Room that the guest's snapshots take on a host."},
+	{"pollux_guest_snapshot_scheduled_timestamp_seconds", gauge, []string{"guest"}, "The moment of the newest snapshot that the guest's schedule has made."},
 	{"pollux_guest_disk_job_ratio", gauge, []string{"guest", "kind"}, "How far the present step of a restore, revert, clone or snapshot of the guest is."},
 	{"pollux_guest_backup_timestamp_seconds", gauge, []string{"guest"}, "When the guest's last good backup was made, planned or not."},
 	{"pollux_guest_backup_bytes", gauge, []string{"guest"}, "What the files of that backup take."},

@@ -96,7 +96,7 @@ func (s *Server) snapshots(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := console.Snapshots{Snapshots: append([]console.Snapshot{}, g.Snapshots...), FreeBytes: map[string]uint64{}}
+	all := console.Snapshots{Snapshots: append([]console.Snapshot{}, g.Snapshots...), FreeBytes: map[string]uint64{}, Schedule: g.SnapshotSchedule}
 	for _, h := range g.Spec.Hosts {
 		if info, answers := hosts[h]; !answers {
 			all.Silent = append(all.Silent, h)
@@ -105,6 +105,15 @@ func (s *Server) snapshots(r *http.Request) (any, error) {
 		}
 	}
 	return all, nil
+}
+
+func (s *Server) scheduleSnapshots(r *http.Request) (any, error) {
+	q, err := read[console.ScheduleSnapshotsRequest](r)
+	if err != nil {
+		return nil, err
+	}
+	now, err := s.d.Guests().Snapshots.Set(r.Context(), r.PathValue("name"), q.SnapshotPlan, q.Operator, q.DryRun)
+	return console.SnapshotsScheduled{Schedule: now}, err
 }
 
 func (s *Server) deleteSnapshot(r *http.Request) (any, error) {
@@ -147,6 +156,9 @@ func (e *exposition) diskCopies(g *console.Guest) {
 	}
 	for host, bytes := range room {
 		e.gauge("pollux_guest_snapshot_bytes", float64(bytes), g.Name, host)
+	}
+	if s := g.SnapshotSchedule; s != nil && !s.Last.IsZero() {
+		e.gauge("pollux_guest_snapshot_scheduled_timestamp_seconds", float64(s.Last.Unix()), g.Name)
 	}
 	if i := slices.IndexFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done }); i >= 0 {
 		e.gauge("pollux_guest_disk_job_ratio", float64(g.DiskJobs[i].Percent())/100, g.Name, g.DiskJobs[i].Kind)

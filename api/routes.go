@@ -86,6 +86,7 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "POST /api/v1/guests/{name}/clone", allow: admins, answer: s.restore(hostinfo.JobClone)},
 		{pattern: "POST /api/v1/guests/{name}/snapshot", allow: admins, answer: s.snapshot},
 		{pattern: "GET /api/v1/guests/{name}/snapshots", allow: everyUser, answer: s.snapshots},
+		{pattern: "POST /api/v1/guests/{name}/snapshot-schedule", allow: admins, answer: s.scheduleSnapshots},
 		{pattern: "POST /api/v1/guests/{name}/delete-snapshot", allow: admins, answer: s.deleteSnapshot},
 		{pattern: "POST /api/v1/guests/{name}/cancel", allow: admins, answer: s.cancelDiskJob},
 		{pattern: "GET /api/v1/disk-jobs", allow: everyUser, answer: s.diskJobs},

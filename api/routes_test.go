@@ -55,6 +55,7 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/revert":             "administrator",
 	"POST /api/v1/guests/{name}/clone":              "administrator",
 	"POST /api/v1/guests/{name}/snapshot":           "administrator",
+	"POST /api/v1/guests/{name}/snapshot-schedule":  "administrator",
 	"POST /api/v1/guests/{name}/delete-snapshot":    "administrator",
 	"POST /api/v1/guests/{name}/cancel":             "administrator",
 	"GET /api/v1/guests/{name}/snapshots":           "viewer auditor operator administrator",
@@ -131,10 +132,10 @@ var allowed = map[string]string{
 	"POST /api/v1/deposit/offer":                    "anybody",
 	"POST /api/v1/deposit/bytes/{guest}/{sum}/{at}": "anybody",
 	"POST /api/v1/deposit/sums/{guest}/{sum}/{at}":  "anybody",
-	"GET /livez":                                    "anybody",
-	"GET /metrics":                                  "viewer auditor operator administrator",
-	"GET /readyz":                                   "viewer auditor operator administrator",
-	"/":                                             "viewer auditor operator administrator",
+	"GET /livez":   "anybody",
+	"GET /metrics": "viewer auditor operator administrator",
+	"GET /readyz":  "viewer auditor operator administrator",
+	"/":            "viewer auditor operator administrator",
 }
 
 // answers to those who may not ask, by caller. Every caller has a row: what he gets where he is not let in.

@@ -419,6 +419,9 @@ func (s *Server) delete(r *http.Request) (any, error) {
 	if err := s.d.Guests().Backups.Forget(r.Context(), name); err != nil {
 		s.log.Info("the plan for backups of a deleted guest stays, without effect", zap.String("guest", name), zap.Error(err))
 	}
+	if err := s.d.Guests().Snapshots.Forget(r.Context(), name); err != nil {
+		s.log.Info("the schedule for snapshots of a deleted guest stays, without effect", zap.String("guest", name), zap.Error(err))
+	}
 	if err := s.postObjective(r.Context(), name, coverage.Objective{}, q.Operator); err != nil {
 		s.log.Info("the objective of a deleted guest stays until there is another guest of that name", zap.String("guest", name), zap.Error(err))
 	}

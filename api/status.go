@@ -58,7 +58,7 @@ func asGuest(p *picture.Guest) console.Guest {
 	if a.Runs() {
 		g.Primary, g.Replica = a.Primary.Host, a.Replica.Host
 	}
-	g.Snapshots, g.DiskJobs = p.Snapshots, p.DiskJobs
+	g.Snapshots, g.DiskJobs, g.SnapshotSchedule = p.Snapshots, p.DiskJobs, p.SnapshotSchedule
 	for _, o := range p.OldCopies {
 		g.OldCopies = append(g.OldCopies, console.OldCopy(o))
 	}

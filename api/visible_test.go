@@ -82,6 +82,7 @@ var seen = map[string]string{
 		pact.Spec: Clock Firmware Hosts Initrd Kernel OnPanic StartAfter
 		pact.Restored: ID
 		console.Snapshots: Silent
+		snapshotplan.Plan: When Zone
 		hostinfo.DiskJob: Error Guest Host ID Kind Of Step
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
 		pact.Suspension: Hosts ResumeOn

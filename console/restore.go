@@ -92,6 +92,8 @@ type Snapshots struct {
 	FreeBytes map[string]uint64 `json:"free_bytes"`
 	// Silent are hosts of the guest that don't answer. Their snapshots are missing.
 	Silent []string `json:"silent,omitempty"`
+	// Schedule is missing if the guest has none.
+	Schedule *SnapshotSchedule `json:"schedule,omitempty"`
 }
 
 func (c *Client) diskJob(ctx context.Context, name, what string, r any) (*DiskJobBegun, error) {

@@ -184,6 +184,8 @@ type Guest struct {
 	// Snapshots are those on hosts that answered, the oldest first. DiskJobs are those that it gets disks by, or gives them to.
 	Snapshots []Snapshot `json:"snapshots,omitempty"`
 	DiskJobs  []DiskJob  `json:"disk_jobs,omitempty"`
+	// SnapshotSchedule is missing if it has none.
+	SnapshotSchedule *SnapshotSchedule `json:"snapshot_schedule,omitempty"`
 	// OldCopies are what it has left on hosts that are none of its own any more. Nothing uses them.
 	OldCopies []OldCopy `json:"old_copies,omitempty"`
 }

@@ -20,6 +20,14 @@ func snapshotNames(g *console.Guest) (all []string) {
 	return all
 }
 
+// snapshotPlan is a guest's, or what a new one begins with.
+func snapshotPlan(g *console.Guest) console.SnapshotPlan {
+	if g.SnapshotSchedule == nil {
+		return console.SnapshotPlan{KeepSeconds: 7 * 24 * 60 * 60}
+	}
+	return g.SnapshotSchedule.Plan
+}
+
 // cancellable are the guests that get a copy of this one's disks just now, itself included.
 func cancellable(g *console.Guest) (all []string) {
 	for _, j := range g.DiskJobs {
@@ -96,6 +104,27 @@ var diskOrders = []order[*console.Guest]{
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
 			seconds, err := measure(q, "days", 24*60*60)
 			return map[string]any{"snapshot": strings.TrimSpace(q.Get("snapshot")), "note": q.Get("note"), "keep_seconds": seconds, "memory": q.Get("what") == withMemory}, err
+		}},
+	{ID: "snapshot-schedule", Title: "Snapshots by a schedule", Admin: true, Setting: true, Notice: "%[1]s gets a snapshot at these times while it runs, and the first one at once. There is an alarm when one is not made.",
+		Fields: []guestField{
+			{Name: "when", Label: "Schedule", Help: `Like "daily 02:00" or "every 6h". Empty: none`, Now: func(g *console.Guest) string { return snapshotPlan(g).When }},
+			{Name: "zone", Label: "Time zone", Help: "Like Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return snapshotPlan(g).Zone }},
+			{Name: "days", Label: "Days to keep each", Must: true, Now: func(g *console.Guest) string {
+				return strconv.FormatFloat(snapshotPlan(g).Keep().Hours()/24, 'f', -1, 64)
+			}},
+			{Name: "what", Label: "Each keeps", Offers: func(g *console.Guest) []string { // what it has comes first
+				if snapshotPlan(g).Memory {
+					return []string{withMemory, disksOnly}
+				}
+				return whatToKeep.Choices
+			}},
+		},
+		body: func(g *console.Guest, q url.Values) (map[string]any, error) {
+			seconds, err := measure(q, "days", 24*60*60)
+			return map[string]any{
+				"when": strings.TrimSpace(q.Get("when")), "zone": strings.TrimSpace(q.Get("zone")), "keep_seconds": int64(seconds),
+				"memory": q.Get("what") == withMemory, "no_freeze": snapshotPlan(g).NoFreeze,
+			}, err
 		}},
 	{ID: "revert", Rare: true, Title: "Go back to a snapshot", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a snapshot, and its memory if it has one. All that it has written since is lost, and disks that it got later are empty.",
 		fits: func(g *console.Guest) bool { return (stopped(g) || g.State == health.Suspended) && hasSnapshots(g) }, body: restoreBody,

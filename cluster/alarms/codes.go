@@ -14,6 +14,9 @@ const (
 	BackupFailed    = "backup-failed"    // attempts keep failing
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
 
+	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
+	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
+
 	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
 	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
 	DrillOverdue  = "drill-overdue"   // a drill of its plan has not passed
@@ -91,6 +94,9 @@ var kinds = map[string]kind{
 	BackupOverdue:   {Careful, "a-backup-is-overdue-or-fails"},
 	BackupFailed:    {Careful, "a-backup-is-overdue-or-fails"},
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
+
+	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
+	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},
 
 	SiteCopyOld:   {Careful, "a-copy-at-another-site-is-too-old"},
 	SiteTakenOver: {Act, "another-site-has-taken-over"},

@@ -314,6 +314,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Backups.Run(d.ctx) })
+		d.tasks.Begin(func() { d.guests.Snapshots.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
 		d.tasks.Begin(d.guests.Trials.Watch)
 		d.tasks.Begin(d.guests.Drills.Watch)

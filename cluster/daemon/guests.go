@@ -31,15 +31,18 @@ type Guests struct {
 	Sites      *sites.Sites       // sends their backups to other clusters, and takes those of others
 	Processors *processors.Processors
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
+
+	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
 }
 
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = processors.New(d.name, d.cpu, d.node)
-	g.Backups = backupjobs.New(backupjobs.Parts{
+	plans := backupjobs.Parts{
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
 		Operators: d.operators, Records: d.records, Events: d.audit,
-	})
+	}
+	g.Backups = backupjobs.New(plans)
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records})
 	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
@@ -60,6 +63,7 @@ func (d *Daemon) newGuests() (g Guests) {
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
 		Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
+	g.Snapshots = backupjobs.NewSnapshots(plans, g.DiskJobs)
 	g.Restores = guests.NewRestores(parts, g.DiskJobs)
 	g.Sites = sites.New(sites.Parts{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,

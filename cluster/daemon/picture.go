@@ -76,6 +76,7 @@ func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
 		g := told.Guest(*a, judge(*a))
 		g.KnowBackups(d.guests.Backups.State(a), time.Now())
 		g.Drill = drills.Status(d.node, a)
+		g.SnapshotSchedule = d.guests.Snapshots.Status(a)
 		if o, has := objectives[a.Guest]; has {
 			g.Objective = &o
 		}
@@ -93,6 +94,7 @@ func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]HostInfo) pict
 	}
 	g.KnowBackups(d.guests.Backups.State(&a), time.Now())
 	g.Drill = drills.Status(d.node, &a)
+	g.SnapshotSchedule = d.guests.Snapshots.Status(&a)
 	if o, has := coverage.Objectives([]board.Document{d.node.Document(coverage.ObjectiveKind, a.Guest)})[a.Guest]; has {
 		g.Objective = &o
 	}

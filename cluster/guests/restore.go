@@ -106,7 +106,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case w.Kind == hostinfo.JobSnapshot:
 		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot)
 		if p.Memory && err == nil {
-			p.Needs, p.Pauses, err = p.Needs+a.Spec.MemoryBytes, a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
+			p.Needs, p.Pauses, err = p.Found.SnapshotBytes(p.Order, a.Spec), a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
 		}
 	case isNew:
 		err = r.planNew(&p, w)

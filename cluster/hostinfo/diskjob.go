@@ -52,7 +52,14 @@ type Snapshot struct {
 	// Memory says that the guest can go on from it. PauseSeconds is for how long it has stood still for that, which a protected one does not.
 	Memory       bool    `json:"memory,omitempty"`
 	PauseSeconds float64 `json:"pause_seconds,omitempty"`
+	Planned      bool    `json:"planned,omitempty"` // by the guest's schedule
 }
+
+// MaxKeep bounds the time after which a snapshot expires.
+const MaxKeep = 3660 * 24 * time.Hour
+
+// Spared is what no DiskJob takes of a file system of so many bytes: guests, whose disks are sparse, stand still when it is full.
+func Spared(total uint64) uint64 { return min(max(total/20, 2*LittleRoom), total/5, 10<<30) }
 
 // SnapshotsOf are those of all that belong to a guest, the oldest first.
 func SnapshotsOf(all []Snapshot, guest string, created uint64) []Snapshot {

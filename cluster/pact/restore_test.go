@@ -57,3 +57,46 @@ func TestRestoreDisks(t *testing.T) {
 	}
 	refused(Command{Kind: Start, By: Party{"b", 9}}, "bears a marker")
 }
+
+// With the memory of a snapshot the guest is suspended on the restored disks, by the same entry.
+func TestRestoreWithMemory(t *testing.T) {
+	w := newWorld(t)
+	s := spec()
+	a := w.must(Command{Kind: Create, Spec: s}, Command{Kind: Start, By: a1}, Command{Kind: Stop, By: a1, Suspend: true}, Command{Kind: Saved, By: a1})
+	other := s.Clone()
+	other.CPUs++
+	r := Restoration{Host: "b", DiskBytes: s.DiskBytes(), Created: a.Created, MemoryOf: &other}
+	if why := w.refused(Command{Kind: RestoreDisks, Restoration: &r}); !strings.Contains(why, "hardware was changed") {
+		t.Error(why)
+	}
+	r.MemoryOf = s
+	a = w.must(Command{Kind: RestoreDisks, Restoration: &r, Desired: DesiredRunning})
+	if a.Suspended.Term != a.Term || !a.Suspended.Has("b") || a.Suspended.Has("a") || a.Check() != nil {
+		t.Errorf("%+v, %v", a, a.Check())
+	}
+	w.refused(Command{Kind: Start, By: b1, MarkerTerm: a.Term})
+	w.refused(Command{Kind: Start, By: Party{"a", 9}, Resume: true})
+	if a = w.must(Command{Kind: Start, By: b1, Resume: true}); a.BaseTerm != a.Rewound {
+		t.Errorf("the process can't tell that the guest has gone back: %+v", a)
+	}
+}
+
+func TestUnlike(t *testing.T) {
+	s := spec()
+	s.Nets = []NetSpec{{MAC: "02:00:00:00:00:01", Bridge: "lan"}}
+	for want, change := range map[string]func(*Spec){
+		"": func(s *Spec) {
+			s.Hosts, s.StopMS, s.CPU.Policy, s.ClockOffset, s.Nets[0].Bridge, s.Nets[0].Pulled = nil, 5, "host", 7, "dmz", true
+		},
+		"size of memory, model of processor": func(s *Spec) { s.MemoryBytes, s.CPU.Model = 2*s.MemoryBytes, "another" },
+		"disks":                              func(s *Spec) { s.Disks[0].SizeBytes *= 2 },
+		"network cards":                      func(s *Spec) { s.Nets = nil },
+		"hardware":                           func(s *Spec) { s.CDROM.Drive = true },
+	} {
+		now := s.Clone()
+		change(&now)
+		if got := strings.Join(now.Unlike(*s), ", "); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

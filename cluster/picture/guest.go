@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -29,6 +30,8 @@ type Guest struct {
 	Backups   *backupplan.Status  // nil: it has neither a plan nor a backup
 	Objective *coverage.Objective // nil: it has none
 	Drill     *drill.Status       // nil: it has had none, and none is planned
+
+	SnapshotSchedule *snapshotplan.Status // nil: it has none
 }
 
 // Process is a process of a guest, on one of its hosts.

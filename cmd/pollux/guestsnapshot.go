@@ -10,8 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/base/schedule"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/plain"
 )
 
 func (p *program) guestSnapshotCommand() *cobra.Command {
@@ -23,7 +25,7 @@ once it is made, and no snapshot needs another one. It is lost with its host, so
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand()} {
+	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand(), p.snapshotScheduleCommand()} {
 		c.ValidArgsFunction = p.completeGuests
 		cmd.AddCommand(p.withOutput(c))
 	}
@@ -46,9 +48,9 @@ A guest without a replica stands still while its memory is gone through.`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("keep") {
-				d, err := parseTime(keep, uint64(restores.MaxKeep/(24*time.Hour)))
-				if err != nil || d <= 0 {
-					return usagef("--keep %s: give a time like 7d or 12h, up to ten years", keep)
+				d, err := keepTime(keep)
+				if err != nil {
+					return err
 				}
 				r.KeepSeconds = d.Seconds()
 			}
@@ -88,6 +90,77 @@ A guest without a replica stands still while its memory is gone through.`,
 	cmd.Flags().StringVar(&r.Host, "host", "", "which of the guest's hosts makes and keeps it")
 	w.flags(cmd, &r.DryRun)
 	return cmd
+}
+
+// keepTime reads --keep.
+func keepTime(text string) (time.Duration, error) {
+	d, err := parseTime(text, uint64(restores.MaxKeep/(24*time.Hour)))
+	if err != nil || d <= 0 {
+		return 0, usagef("--keep %s: give a time like 7d or 12h, up to ten years", text)
+	}
+	return d, nil
+}
+
+func (p *program) snapshotScheduleCommand() *cobra.Command {
+	var r console.ScheduleSnapshotsRequest
+	var keep string
+	var off bool
+	cmd := &cobra.Command{
+		Use:   "schedule NAME --when SCHEDULE --keep TIME",
+		Short: "Have a guest get snapshots at certain times",
+		Long: `Have a guest get a snapshot at certain times while it runs, and the first one at once. Each is deleted after --keep, but the newest
+stays until there is another. There is an alarm when one is not made. A guest has one schedule, which this replaces.`,
+		Example: `  pollux guest snapshot schedule ehr --when "daily 02:00" --keep 7d
+  pollux guest snapshot schedule ehr --off`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "") {
+				return usagef("give --keep and --when like %s, or else --off alone", schedule.Forms)
+			}
+			if !off {
+				d, err := keepTime(keep)
+				if err != nil {
+					return err
+				}
+				if r.Zone, err = zoneOr(r.Zone); err != nil {
+					return err
+				}
+				r.KeepSeconds = int64(d / time.Second)
+				if _, err := r.Complete(); err != nil {
+					return usagef("%w", err)
+				}
+			}
+			r.Operator = operator()
+			now, err := p.client().ScheduleSnapshots(cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			return p.write(cmd.OutOrStdout(), now, func(w io.Writer) {
+				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), plain.Text(args[0]), scheduleText(now.Schedule))
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.When, "when", "", "like "+schedule.Forms)
+	f.StringVar(&r.Zone, "zone", "", "the time zone of --when, like Europe/Berlin (default: this machine's)")
+	f.StringVar(&keep, "keep", "", "delete each after this time, like 7d or 12h")
+	f.BoolVar(&r.Memory, "memory", false, "keep the guest's memory, too")
+	f.BoolVar(&r.NoFreeze, "no-freeze", false, "don't ask the guest's agent to freeze its file systems")
+	f.BoolVar(&off, "off", false, "end the schedule; its snapshots stay until their time is over")
+	f.BoolVar(&r.DryRun, "dry-run", false, "check and tell what would be done, and do nothing")
+	return cmd
+}
+
+// scheduleText says in one line how a guest's schedule for snapshots is.
+func scheduleText(s *console.SnapshotSchedule) string {
+	if s == nil {
+		return "no snapshots by a schedule"
+	}
+	text := fmt.Sprintf("snapshots %s; the next one is due at %s", s.Plan.Words(), minuteText(s.Next))
+	if f := s.Failure; f != nil {
+		text += fmt.Sprintf("; the last one has failed on %s: %s", f.Host, f.Error)
+	}
+	return plain.Text(text)
 }
 
 func (p *program) snapshotListCommand() *cobra.Command {
@@ -165,6 +238,9 @@ func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) err
 			fmt.Fprintln(w, "no snapshots")
 		} else {
 			table(w, rows)
+		}
+		if all.Schedule != nil {
+			fmt.Fprintln(w, scheduleText(all.Schedule))
 		}
 		for _, h := range slices.Sorted(maps.Keys(all.FreeBytes)) {
 			fmt.Fprintf(w, "%s has %s free\n", h, bytesText(all.FreeBytes[h]))

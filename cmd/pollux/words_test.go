@@ -73,6 +73,9 @@ var commandLines = map[string]string{
 	"guest snapshot delete": "ehr one --yes",
 	"guest snapshot list":   "ehr",
 	"guest snapshot revert": "ehr one --yes --no-wait",
+
+	"guest snapshot schedule": "ehr --off",
+
 	"guest cpu":             "ehr --cpu host",
 	"guest create":          "ehr --kernel builtin:ledger --hosts a,b",
 	"guest delete":          "ehr --yes",

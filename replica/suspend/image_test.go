@@ -3,6 +3,7 @@ package suspend
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -132,6 +133,22 @@ func TestOnlyItsOwnMomentIsResumed(t *testing.T) {
 	whole[len(magic)]++
 	if _, err := Read(bytes.NewReader(whole), header.Moment, nil, goOn); err == nil || errors.Is(err, ErrUnusable) {
 		t.Errorf("the image of the next version is of use to that one: %v", err)
+	}
+}
+
+func TestTheImageOfASnapshotFitsItsRestoredDisksAlone(t *testing.T) {
+	h := header
+	h.Term, h.Disks = 0, []string{"", "read-only"}
+	var whole bytes.Buffer
+	if err := Write(&whole, h, used(t), goOn); err != nil {
+		t.Fatal(err)
+	}
+	for says, disks := range map[string][]string{"<nil>": {"restored", "read-only"}, "disk 0 was changed": {"imported", "read-only"}, "disk 1 was changed": {"restored", "another"}} {
+		now := header.Moment
+		now.Disks = disks
+		if _, err := Read(bytes.NewReader(whole.Bytes()), now.AsSnapshot([]string{"restored", ""}), make([]byte, testBytes), goOn); !strings.Contains(fmt.Sprint(err), says) {
+			t.Errorf("%v: %v", disks, err)
+		}
 	}
 }
 

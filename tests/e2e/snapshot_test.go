@@ -1,13 +1,17 @@
 package e2e
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/replica/suspend"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // These are parts of TestSuspend: a guest that goes back to a snapshot with its memory is resumed.
@@ -34,7 +38,7 @@ func (s *sleeper) keep(name string) (kept *sleeper, goesOn func(), n console.Sna
 	all := s.await("the snapshot was listed", func(g *console.Guest) bool {
 		return slices.ContainsFunc(g.Snapshots, func(n console.Snapshot) bool { return n.Name == name })
 	}).Snapshots
-	s.learn("gone wrong")
+	s.learn("wrong")
 	return kept, goesOn, all[len(all)-1]
 }
 
@@ -45,6 +49,20 @@ func (s *sleeper) keptMemory(n console.Snapshot) string {
 		s.t.Fatalf("%s has %v", n.Host, all)
 	}
 	return all[0]
+}
+
+// generation is the VM generation ID that the guest has in a snapshot.
+func (s *sleeper) generation(n console.Snapshot, spec pact.Spec) string {
+	s.t.Helper()
+	image, err := os.ReadFile(s.keptMemory(n))
+	ram, moment := make([]byte, spec.MemoryBytes), suspend.Moment{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
+	if err == nil {
+		_, err = suspend.Read(bytes.NewReader(image), moment, ram, func(uint64) error { return nil })
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return string(ram[platform.GenerationPage:][:16])
 }
 
 func (s *sleeper) goesBack(replica string) {
@@ -100,6 +118,10 @@ func (s *sleeper) goesBackAlone(host string) {
 	t.Logf("the guest has stood still for %.1f ms", n.PauseSeconds*1000)
 	if n.Host != host || n.PauseSeconds <= 0 {
 		t.Errorf("%+v", n)
+	}
+	g := s.await("it had both snapshots", func(g *console.Guest) bool { return len(g.Snapshots) == 2 })
+	if s.generation(g.Snapshots[0], g.Spec) == s.generation(n, g.Spec) {
+		t.Error("the guest has kept its VM generation ID over a revert")
 	}
 	s.must("suspended, term", "suspend")
 

@@ -31,7 +31,7 @@ type attempt struct {
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: d.state.Plan.Plan, day: d.state.Day(now)}
-	if j.writesTo(t.plan.Directory) {
+	if j.writesTo(t.plan.Directory) || j.isCopied(d.guest.Guest) {
 		return
 	}
 	t.claim = d.state.Begin(j.p.Config.Name, now)
@@ -52,6 +52,16 @@ func (j *Jobs) begin(ctx context.Context, d due) {
 	})
 }
 
+// isCopied says that the guest's process here is busy with another copy. It makes one at a time, and to wait for that is no failure.
+func (j *Jobs) isCopied(guest string) bool {
+	p, err := j.p.Keepers.Keeper(guest).CopyHolder()
+	if err != nil {
+		return false
+	}
+	_, s, _ := p.Said()
+	return s.Backup != nil && !s.Backup.Done
+}
+
 func (j *Jobs) writesTo(dir string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -67,7 +77,7 @@ func (j *Jobs) writesTo(dir string) bool {
 func (t *attempt) run(ctx, work context.Context) {
 	name := t.guest.Guest
 	t.note(name, "begun", map[string]any{"path": t.plan.Directory})
-	b, failure := t.make(work)
+	b, failure := t.chore.make(t, work)
 	if ctx.Err() != nil {
 		return // the claim stays, and whoever finds it knows that the backup broke off
 	}
@@ -97,7 +107,7 @@ func (t *attempt) run(ctx, work context.Context) {
 		return nil
 	})
 	if err == nil && failure == nil {
-		undeleted := t.prune(ctx)
+		undeleted := t.chore.prune(t, ctx)
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
 	}
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package backupjobs carries out the plans for backups, and has all members know of each good backup. What is due, and for which host, is decided in
-// package backupplan.
+// package backupplan. Schedules for snapshots are carried out in the same way (snapshots.go).
 //
 // Invariants. A planned backup begins after the cluster has taken this host's claim, and is given up when the claim is gone. Old backups are deleted
 // only after the cluster knows of a new good one. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
@@ -58,6 +58,7 @@ type Parts struct {
 // Jobs are the backups of a member.
 type Jobs struct {
 	p     Parts
+	chore chore
 	began time.Time
 
 	mu      sync.Mutex
@@ -65,9 +66,23 @@ type Jobs struct {
 	byHand  map[string]int      // how many of a guest are waited for
 }
 
+// chore is what the plans of Jobs make.
+type chore struct {
+	planKind, recordKind string
+	read                 func(a *pact.Assignment, plan, record board.Document) backupplan.State
+	sources              func(*pact.Assignment) []string
+	make                 func(*attempt, context.Context) (backupplan.Backup, error)
+	prune                func(*attempt, context.Context) error
+	note                 func(r *records.Recorder, guest, outcome string, detail map[string]any)
+}
+
 // New makes Jobs.
 func New(p Parts) *Jobs {
-	return &Jobs{p: p, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
+	return newJobs(p, chore{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).make, (*attempt).prune, noteBackup})
+}
+
+func newJobs(p Parts, c chore) *Jobs {
+	return &Jobs{p: p, chore: c, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
 }
 
 // State is what the cluster knows of the backups of a guest.
@@ -77,8 +92,8 @@ func (j *Jobs) State(a *pact.Assignment) backupplan.State {
 }
 
 func (j *Jobs) read(a *pact.Assignment) (s backupplan.State, record board.Document) {
-	record = j.p.Node.Document(backupplan.RecordKind, a.Guest)
-	return backupplan.Read(a, j.p.Node.Document(backupplan.PlanKind, a.Guest), record), record
+	record = j.p.Node.Document(j.chore.recordKind, a.Guest)
+	return j.chore.read(a, j.p.Node.Document(j.chore.planKind, a.Guest), record), record
 }
 
 // update changes the record of a guest. It tries until that is done or ctx ends, so change may be called again: it has to leave a record as it is
@@ -132,13 +147,13 @@ func (j *Jobs) look(ctx context.Context) {
 		if mine != nil && !s.Holds(mine.claim) {
 			mine.cancel(errClaimLost)
 		}
-		f.Sources = slices.DeleteFunc(backupplan.Sources(&a), func(host string) bool { return !j.alive(host) })
+		f.Sources = slices.DeleteFunc(j.chore.sources(&a), func(host string) bool { return !j.alive(host) })
 		f.ClaimLost = s.Claim != nil && j.gone(s.Claim.Host)
 		switch s.Decide(f) {
 		case backupplan.Begin:
 			all = append(all, due{a, s, record})
 		case backupplan.BrokeOff:
-			host, why := s.Claim.Host, "its daemon, or the host itself, ended before the backup was whole"
+			host, why := s.Claim.Host, "its daemon, or the host itself, ended before the copy was whole"
 			s.Fail(why, now)
 			if j.post(ctx, record, s.Record) {
 				j.note(name, "failed", map[string]any{"host": host, "error": why})
@@ -155,7 +170,7 @@ func (j *Jobs) look(ctx context.Context) {
 
 // guests are those that have a plan or a record: an attempt may outlive its plan.
 func (j *Jobs) guests() (names []string) {
-	for _, d := range append(j.p.Node.Documents(backupplan.PlanKind), j.p.Node.Documents(backupplan.RecordKind)...) {
+	for _, d := range append(j.p.Node.Documents(j.chore.planKind), j.p.Node.Documents(j.chore.recordKind)...) {
 		names = append(names, d.Name)
 	}
 	slices.Sort(names)
@@ -184,8 +199,12 @@ func (j *Jobs) post(ctx context.Context, old board.Document, r backupplan.Record
 
 // note tells the event log what has come of a plan.
 func (j *Jobs) note(guest, outcome string, detail map[string]any) {
+	j.chore.note(j.p.Records, guest, outcome, detail)
+}
+
+func noteBackup(r *records.Recorder, guest, outcome string, detail map[string]any) {
 	detail["outcome"] = outcome
-	j.p.Records.Note(audit.BackupPlan, guest, 0, detail)
+	r.Note(audit.BackupPlan, guest, 0, detail)
 }
 
 // ByHand begins a backup on this host that somebody has ordered. All members hear of it when it is whole.

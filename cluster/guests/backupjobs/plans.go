@@ -30,12 +30,24 @@ const plansLevel = 3
 // CheckPlan says why a guest can't have a plan, which is complete. Its hosts are asked about the directory now, while somebody is there to hear
 // the answer. Of those that are away nothing is known.
 func (j *Jobs) CheckPlan(ctx context.Context, a *pact.Assignment, p backupplan.Plan) error {
+	if err := j.mayPlan(a); err != nil {
+		return err
+	}
+	return j.checkDirectory(ctx, a, p)
+}
+
+// mayPlan says why a guest can have no plan at all.
+func (j *Jobs) mayPlan(a *pact.Assignment) error {
 	if level, behind := j.p.Node.Level(); level < plansLevel { // until level 3
-		return fmt.Errorf("%w: not all members know plans for backups yet: upgrade %s first", refusal.ErrRefused, strings.Join(behind, ", "))
+		return fmt.Errorf("%w: not all members know plans yet: upgrade %s first", refusal.ErrRefused, strings.Join(behind, ", "))
 	}
 	if !a.Spec.KeepsState() {
 		return fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
 	}
+	return nil
+}
+
+func (j *Jobs) checkDirectory(ctx context.Context, a *pact.Assignment, p backupplan.Plan) error {
 	if p.Host != "" && !slices.Contains(a.Spec.Hosts, p.Host) {
 		return fmt.Errorf("%w: %s is no host of the guest: it has %s", refusal.ErrRefused, plain.Shell(p.Host), strings.Join(a.Spec.Hosts, " and "))
 	}
@@ -112,8 +124,12 @@ func (j *Jobs) HasPlan(a *pact.Assignment) error {
 
 // RemovePlan ends the plan of a guest. Its backups stay.
 func (j *Jobs) RemovePlan(ctx context.Context, a *pact.Assignment, operator string) error {
-	old := j.p.Node.Document(backupplan.PlanKind, a.Guest)
-	if err := j.p.Operators.Record(ctx, operator, a.Guest, "remove-backup-plan", nil); err != nil {
+	return j.unplan(ctx, a, operator, "remove-backup-plan")
+}
+
+func (j *Jobs) unplan(ctx context.Context, a *pact.Assignment, operator, order string) error {
+	old := j.p.Node.Document(j.chore.planKind, a.Guest)
+	if err := j.p.Operators.Record(ctx, operator, a.Guest, order, nil); err != nil {
 		return err
 	}
 	if err := j.p.Node.Post(ctx, old, nil, operators.Name(operator)); err != nil {
@@ -145,6 +161,10 @@ func (j *Jobs) RunPlan(ctx context.Context, a *pact.Assignment, operator string)
 	if err := j.p.Operators.Record(ctx, operator, a.Guest, "run-backup-plan", nil); err != nil {
 		return err
 	}
+	return j.orderRound(ctx, a)
+}
+
+func (j *Jobs) orderRound(ctx context.Context, a *pact.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
 	round := j.State(a).Round
@@ -156,7 +176,7 @@ func (j *Jobs) RunPlan(ctx context.Context, a *pact.Assignment, operator string)
 
 // Forget removes the documents of a guest that was deleted.
 func (j *Jobs) Forget(ctx context.Context, guest string) (err error) {
-	for _, kind := range []string{backupplan.PlanKind, backupplan.RecordKind} {
+	for _, kind := range []string{j.chore.planKind, j.chore.recordKind} {
 		if d := j.p.Node.Document(kind, guest); d.Version != 0 {
 			err = errors.Join(err, j.p.Node.Post(ctx, d, nil, ""))
 		}

@@ -71,7 +71,8 @@ type Order struct {
 	Keep     time.Duration `json:"keep,omitempty"`
 	NoFreeze bool          `json:"no_freeze,omitempty"`
 	// Memory has a snapshot keep the guest's memory, and a revert bring it back.
-	Memory bool `json:"memory,omitempty"`
+	Memory  bool `json:"memory,omitempty"`
+	planned bool // by the guest's schedule, which this host follows
 
 	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
 	Index    uint64         `json:"index,omitempty"`

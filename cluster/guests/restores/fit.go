@@ -22,7 +22,7 @@ import (
 // Limits of a snapshot's note, in bytes, and of how long it is kept.
 const (
 	MaxNote = 200
-	MaxKeep = 3660 * 24 * time.Hour
+	MaxKeep = hostinfo.MaxKeep
 )
 
 // Check says what is wrong with the form of an order. Its names become parts of paths.
@@ -110,6 +110,14 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 	return notes, nil
 }
 
+// SnapshotBytes is the most that a snapshot of these disks takes.
+func (f Found) SnapshotBytes(o Order, s pact.Spec) uint64 {
+	if o.Memory {
+		return f.DataBytes + s.MemoryBytes
+	}
+	return f.DataBytes
+}
+
 // disksAlone is the way out where a snapshot's memory is of no use.
 const disksAlone = "with `--disks-only` the guest gets the snapshot's disks alone, and boots as after a power failure"
 
@@ -183,21 +191,17 @@ type Room struct {
 	TotalBytes uint64 `json:"total_bytes"`
 }
 
-// spared is what no job takes of a file system: guests, whose disks are sparse, stand still when it is full.
-func (r Room) spared() uint64 {
-	return min(max(r.TotalBytes/20, 2*hostinfo.LittleRoom), r.TotalBytes/5, 10<<30)
-}
-
 // Takes says why so many more bytes are too much.
 func (r Room) Takes(bytes uint64) error {
-	if r.FreeBytes >= bytes+r.spared() {
+	spared := hostinfo.Spared(r.TotalBytes)
+	if r.FreeBytes >= bytes+spared {
 		return nil
 	}
 	need := ""
 	if bytes > 0 {
 		need = fmt.Sprintf("about %s are needed, ", hosting.Size(bytes))
 	}
-	return fmt.Errorf("%s%s are free in %s, and %s are left to the guests: make room, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(r.spared()))
+	return fmt.Errorf("%s%s are free in %s, and %s are left to the guests: make room, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(spared))
 }
 
 // Busy says that something has to wait for a job.

@@ -25,8 +25,6 @@ const (
 	watchEvery = 100 * time.Millisecond
 )
 
-var errCancelled = errors.New("it was cancelled")
-
 // job is a hostinfo.DiskJob under way.
 type job struct {
 	Order
@@ -142,7 +140,7 @@ func (d *Desk) cancel(guest string) error {
 				err = fmt.Errorf("%w: the disks are whole, and the %s can't be cancelled any more", refusal.ErrRefused, t.Kind)
 				return
 			}
-			j.stop(errCancelled)
+			j.stop(ErrCancelled)
 			err = nil
 		})
 	}

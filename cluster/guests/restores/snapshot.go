@@ -69,7 +69,7 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	n := hostinfo.Snapshot{Name: j.Snapshot, Guest: a.Guest, Created: a.Created, Note: j.Note, State: hostinfo.WasStopped}
+	n := hostinfo.Snapshot{Name: j.Snapshot, Guest: a.Guest, Created: a.Created, Note: j.Note, State: hostinfo.WasStopped, Planned: j.planned}
 	if a.Runs() || a.Suspended.Stands() {
 		n.State = hostinfo.WasRunning
 	}
@@ -256,7 +256,7 @@ func (d *Desk) tend() {
 			case !d.p.Node.Current():
 			case !exists || a.Created != n.Created:
 				err = errors.Join(err, d.remove(n, "put aside with its deleted guest", d.shelf.SetAside))
-			case !n.Expires.IsZero() && time.Now().After(n.Expires):
+			case !n.Expires.IsZero() && time.Now().After(n.Expires) && !Schedule(d.p.Node, &a).Spares(n):
 				err = errors.Join(err, d.remove(n, "expired", d.shelf.Delete))
 			}
 		}

@@ -27,6 +27,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, tokens(f.Users, f.Now)...)
 	all = append(all, objectives(f.Coverage)...)
 	all = append(all, sites(f.Sites)...)
+	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
 	explain := newExplainer(all, f.Hosts)
 	for i := range all {
 		all[i].Because = explain.alarm(&all[i])
@@ -44,6 +45,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 		all = append(all, unfit(g)...)
 		all = append(all, disks(g)...)
 		all = append(all, backups(g)...)
+		all = append(all, missedSnapshot(g)...)
 		all = append(all, behaviour(g)...)
 		all = append(all, overdueDrill(g)...)
 		for _, a := range cards(g, f.Hosts) {

@@ -1,0 +1,93 @@
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pact/board"
+)
+
+// Snapshots carries out the schedules for snapshots. None has a directory of its own, so a host makes one at a time.
+type Snapshots struct{ jobs *Jobs }
+
+// NewSnapshots makes Snapshots, which desk makes and deletes.
+func NewSnapshots(p Parts, desk *restores.Desk) *Snapshots {
+	return &Snapshots{newJobs(p, chore{
+		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
+		read: func(a *pact.Assignment, plan, record board.Document) backupplan.State {
+			return snapshotplan.Read(a, plan, record).Rounds
+		},
+		make: func(t *attempt, ctx context.Context) (backupplan.Backup, error) {
+			n, err := desk.MakePlanned(ctx, &t.guest)
+			if errors.Is(err, restores.ErrCancelled) {
+				err = errStopped
+			}
+			return backupplan.Backup{At: n.Time, Host: n.Host, Directory: n.Name, Bytes: int64(n.Bytes), Planned: true}, err
+		},
+		prune: func(*attempt, context.Context) error { return nil }, // each expires by itself
+		note: func(r *records.Recorder, guest, outcome string, detail map[string]any) {
+			if outcome == "failed" { // the desk tells of the rest
+				detail["what"] = "missed"
+				r.Note(audit.GuestSnapshot, guest, 0, detail)
+			}
+		},
+	})}
+}
+
+// Run carries out the schedules on a host, until ctx ends.
+func (s *Snapshots) Run(ctx context.Context) { s.jobs.Run(ctx) }
+
+// Forget removes the documents of a guest that was deleted.
+func (s *Snapshots) Forget(ctx context.Context, guest string) error { return s.jobs.Forget(ctx, guest) }
+
+// Status is that of a guest's schedule; nil: it has none.
+func (s *Snapshots) Status(a *pact.Assignment) *snapshotplan.Status {
+	return restores.Schedule(s.jobs.p.Node, a).Status(a, time.Now())
+}
+
+// Set gives a guest a schedule in place of the one that it has, and says how things are then. One without times stands for none. A guest that had none
+// gets its first snapshot at once, while somebody is there to see it fail.
+func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, operator string, dryRun bool) (*snapshotplan.Status, error) {
+	j := s.jobs
+	a, err := j.p.Node.Find(guest)
+	if err != nil {
+		return nil, err
+	}
+	old, was := j.p.Node.Document(snapshotplan.PlanKind, guest), restores.Schedule(j.p.Node, &a)
+	if p.When == "" {
+		if dryRun || was.Plan == nil {
+			return nil, nil
+		}
+		return nil, j.unplan(ctx, &a, operator, "unschedule-snapshots")
+	}
+	if p, err = p.Complete(); err != nil {
+		return nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	}
+	if err := j.mayPlan(&a); err != nil {
+		return nil, err
+	}
+	now := time.Now().UTC()
+	posted := was.Replaced(p, now)
+	next := posted.State(&a, j.p.Node.Document(snapshotplan.RecordKind, guest))
+	next.Rounds.Ordered = next.Rounds.Ordered || was.Plan == nil
+	if dryRun {
+		return next.Status(&a, now), nil
+	}
+	if err := j.p.Operators.Record(ctx, operator, guest, "schedule-snapshots", map[string]any{"plan": p}); err != nil {
+		return nil, err
+	}
+	if err = j.p.Node.Post(ctx, old, posted, operators.Name(operator)); err == nil && was.Plan == nil {
+		err = j.orderRound(ctx, &a)
+	}
+	return next.Status(&a, now), err
+}

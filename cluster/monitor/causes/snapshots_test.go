@@ -1,0 +1,35 @@
+package causes
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/picture"
+)
+
+// A file system of 100 GiB has 5 that belong to the guests.
+func TestSnapshotsFillAHost(t *testing.T) {
+	for _, c := range []struct {
+		free, taken uint64
+		schedule    *snapshotplan.Status
+		says        string
+	}{
+		{10, 20, nil, ""},
+		{9, 20, nil, "snapshots take 20.0 GiB on a, where 9.0 GiB are left:"},
+		{1, 0, nil, ""},
+		{30, 20, &snapshotplan.Status{}, ""},
+		{29, 20, &snapshotplan.Status{}, "the next scheduled ones need about 20.0 GiB"},
+	} {
+		all := []hostinfo.Snapshot{{Bytes: c.taken << 30, Planned: true}}
+		hosts := map[string]peers.HostInfo{"a": {Snapshots: all, FileSystems: []hostinfo.FileSystem{{TotalBytes: 100 << 30, FreeBytes: c.free << 30}}}}
+		g := picture.Guest{Assignment: pact.Assignment{Mode: pact.Solo, Primary: pact.Party{Host: "a"}}, Snapshots: all, SnapshotSchedule: c.schedule}
+		found := snapshotRoom(hosts, []picture.Guest{g})
+		if (len(found) == 0) != (c.says == "") || len(found) > 0 && !strings.Contains(found[0].Line(), c.says) {
+			t.Errorf("%+v: %+v", c, found)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package fork
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"testing"
+)
+
+func TestACopyFollowsTheMemory(t *testing.T) {
+	memory := make([]byte, 9*piece+unit)
+	c, err := NewCopy(io.NewSectionReader(bytes.NewReader(memory), 0, int64(len(memory))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for round, change := range []func(){
+		func() { _, _ = rand.NewChaCha8([32]byte{}).Read(memory[unit:]) },
+		func() { clear(memory[piece : 2*piece]); memory[0]++; memory[len(memory)-1]++ },
+	} {
+		change()
+		if err := c.Refresh(func() error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := io.ReadAll(c.Reader()); !bytes.Equal(got, memory) {
+			t.Errorf("round %d: the copy differs", round)
+		}
+	}
+	if err := c.Refresh(func() error { return errGone }); !errors.Is(err, errGone) {
+		t.Errorf("a copy that was given up: %v", err)
+	}
+}
+
+func TestDisksThatAreForgottenAreNeitherKeptNorRead(t *testing.T) {
+	o, f, _ := pair(t.Context(), t, sized(unit), sized(unit), 0)
+	if !o.KeepBlocks(1, 0, unit) {
+		t.Error("a disk that the guest has got since ends the fork")
+	}
+	o.ForgetDisks()
+	if o.KeepBlocks(0, 0, unit) || o.Dropped() {
+		t.Error("a block is kept, for which there is no room")
+	}
+	if _, err := f.Memory().ReadAt(make([]byte, unit), 0); err != nil {
+		t.Error(err)
+	}
+	if f.ReadDisk(0, make([]byte, unit), 0) == nil {
+		t.Error("a block is read that may have been overwritten")
+	}
+}

@@ -1,0 +1,63 @@
+package store
+
+import (
+	"bytes"
+	"os"
+	"testing"
+)
+
+// busyGuest writes around the moment that it chooses, and keeps what it overwrites afterwards.
+type busyGuest struct {
+	t    *testing.T
+	s    *Store
+	kept map[int64][]byte
+}
+
+func (g *busyGuest) write(text string, at int64) {
+	if _, err := g.s.Disks()[0].WriteAt([]byte(text), at); err != nil {
+		g.t.Error(err)
+	}
+}
+
+func (g *busyGuest) Freeze() error {
+	g.write("before", 0)
+	g.write("before", chunkBytes)
+	g.s.FreezeNow(func(disk int, at, n int64) bool {
+		g.kept[at] = make([]byte, n)
+		_, err := g.s.Disks()[disk].ReadAt(g.kept[at], at)
+		return err == nil
+	})
+	g.write("later!", 0)
+	g.write("later!", 2*chunkBytes)
+	return g.s.Disks()[0].Zero(chunkBytes, 512, false)
+}
+
+func (g *busyGuest) ReadDisk(disk int, p []byte, at int64) error {
+	_, err := g.s.Disks()[disk].ReadAt(p, at)
+	copy(p, g.kept[at])
+	return err
+}
+
+func (g *busyGuest) Thaw() error {
+	g.write("at last", 3*chunkBytes)
+	return nil
+}
+
+func TestABackupAtAMomentThatAnotherKeeps(t *testing.T) {
+	cfg, to := twoDisks(t, 1<<20)
+	g := &busyGuest{t, open(t, cfg), map[int64][]byte{}}
+	if err := takeOver(g.s, 5, 0); err != nil {
+		t.Fatal(err)
+	}
+	g.write("early", 3*chunkBytes)
+	if err := g.s.BackupAt(t.Context(), g, files(to...), nil); err != nil {
+		t.Fatal(err)
+	}
+	want := make([]byte, 1<<20)
+	copy(want, "before")
+	copy(want[chunkBytes:], "before")
+	copy(want[3*chunkBytes:], "early")
+	if got, err := os.ReadFile(to[0].Name()); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the backup has %q, %v", bytes.ReplaceAll(got, []byte{0}, nil), err)
+	}
+}
