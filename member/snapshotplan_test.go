@@ -47,8 +47,8 @@ func TestSnapshotsByASchedule(t *testing.T) {
 	plan.Memory = true // which a stand-in can't tell, like a process of the released version
 	set(plan)
 	w.eventually("there is an alarm", func() bool {
-		s, err := c.Status(ctx)
-		return err == nil && slices.ContainsFunc(s.Alarms, func(a console.Alarm) bool {
+		all, err := c.Alarms(ctx)
+		return err == nil && slices.ContainsFunc(all, func(a console.Alarm) bool {
 			return a.Code == alarms.SnapshotMissed && strings.Contains(a.Text, "pollux guest renew")
 		})
 	})

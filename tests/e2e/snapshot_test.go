@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/replica/suspend"
@@ -109,6 +111,35 @@ func (s *sleeper) goesBack(replica string) {
 	s.noImages(replica)
 	if err := s.stage.AwaitVoters(t.Context()); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// takenOverMeanwhile kills the primary while its replica makes a snapshot. That is whole or gone afterwards.
+func (s *sleeper) takenOverMeanwhile() {
+	t, before := s.t, s.protected()
+	s.learn("meanwhile")
+	pid := before.Processes[slices.IndexFunc(before.Processes, func(p console.Process) bool { return p.Host == before.Primary })].PID
+	begun, err := s.stage.Node("w").Client().Snapshot(t.Context(), s.name, console.SnapshotRequest{Snapshot: "cut", Memory: true})
+	if err == nil {
+		err = s.stage.Node(before.Primary).Signal(pid, unix.SIGKILL)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.knows("meanwhile")
+	var job console.DiskJob
+	g := s.await("the snapshot had come to an end", func(g *console.Guest) bool {
+		return g.Primary == before.Replica && g.State == "protected" && slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { job = j; return j.ID == begun.ID && j.Done })
+	})
+	t.Logf("its error: %q", job.Error)
+	left, _ := filepath.Glob(filepath.Join(s.stage.Lab.Dir, before.Replica, "state", "snapshots", ".partial*"))
+	kept := slices.ContainsFunc(g.Snapshots, func(n console.Snapshot) bool { return n.Name == "cut" })
+	if len(left) > 0 || kept != (job.Error == "") {
+		t.Errorf("left: %v, listed: %t", left, kept)
+	}
+	if kept {
+		s.generation(g.Snapshots[len(g.Snapshots)-1], g.Spec) // which reads all of it
+		s.snapshot(true, "", "delete", "cut", "--yes")
 	}
 }
 

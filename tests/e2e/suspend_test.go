@@ -229,7 +229,9 @@ func TestSuspend(t *testing.T) {
 
 	t.Log("it goes back to a snapshot with its memory, which its replica has given")
 	s.goesBack(second)
-	s.must("primary "+first, "switchover")
+
+	t.Log("a takeover goes before a snapshot")
+	s.takenOverMeanwhile()
 
 	t.Log("the primary's host dies while it writes the image, and does not come back")
 	s.learn("three")

@@ -109,6 +109,7 @@ func TestGeneration(t *testing.T) {
 	if shown(to) != second || to.In(gpe, 2) != 1<<platform.GPEGeneration {
 		t.Errorf("the guest reads %x after a revert, events %#x", shown(to), to.In(gpe, 2))
 	}
+	to.Do(func() { other.Set(third) })
 	for n := range state {
 		if to.Restore(other, state[:n]) == nil {
 			t.Errorf("%d of %d bytes were taken", n, len(state))

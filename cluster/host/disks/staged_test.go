@@ -13,6 +13,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
@@ -36,9 +37,12 @@ func restoredGuest(decided bool) pact.Assignment {
 	return a
 }
 
-// stageAll stages disks that begin with a text.
+// stageAll stages disks that begin with a text, and a memory that is that text.
 func stageAll(cfg *config.Config, a pact.Assignment, text string) (*Staged, error) {
-	s, err := Stage(cfg, pact.Command{Guest: a.Guest, ID: "id"})
+	s, err := Stage(cfg, pact.Command{Guest: a.Guest, ID: "id", Restoration: &pact.Restoration{MemoryOf: &a.Spec}})
+	if err == nil {
+		err = s.WriteMemory(func(w io.Writer) error { _, err := io.WriteString(w, text); return err })
+	}
 	for i := 0; err == nil && i < len(a.Spec.Disks); i++ {
 		err = s.Write(context.Background(), a.Spec, i, inMemory{bytes.NewReader([]byte(text))}, func(int64) {})
 	}
@@ -133,6 +137,10 @@ func checkRestored(dir string, notes []string) error {
 	}
 	if rest, _ := os.ReadDir(StagingDir(cfg)); len(rest) > 0 || bars() != "" || !slices.Equal(holds(), want) {
 		return fmt.Errorf("in the end the guest has %q, not %q; %d restores are left; %s", holds(), want, len(rest), bars())
+	}
+	memory, _ := os.ReadFile(link.MemoryFile(own, 5))
+	if stamps, _ := os.ReadFile(link.RestoredFile(own, 5)); (string(memory) == "new") != decided || bytes.Contains(stamps, []byte("512 bytes")) != decided {
+		return fmt.Errorf("in the end the guest has the memory %q for the disks %s", memory, stamps)
 	}
 	return nil
 }
