@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/vmm/cpu"
@@ -13,7 +14,7 @@ func asCPU(m *cpu.Model) *console.CPU {
 	return &console.CPU{
 		Vendor: m.Vendor, Family: m.Family(), Model: m.ModelNumber(), Stepping: m.Stepping(), Brand: m.Brand,
 		Level: cpu.LevelName(m.Features.Level()), Features: m.Features.Names(), XCR0: fmt.Sprintf("%#x", m.XCR0()),
-		PhysBits: m.PhysBits, TSCKHz: m.TSCKHz,
+		PhysBits: m.PhysBits, TSCKHz: m.TSCKHz, HyperV: m.HyperV,
 	}
 }
 
@@ -38,6 +39,7 @@ func (s *Server) hostCPU(name string) *console.CPU {
 		return &console.CPU{Problem: err.Error()}
 	}
 	c := asCPU(&h.Model)
+	c.HyperV = h.OffersHyperV()
 	c.TSCScaling, c.MSRList, c.Kernel, c.Microcode = h.TSCScaling, fmt.Sprintf("%08x", h.MSRList), h.Kernel, h.Microcode
 	return c
 }
@@ -51,14 +53,15 @@ func (s *Server) setCPU(r *http.Request) (any, error) {
 	if _, err := cpu.ParsePolicy(q.Policy); err != nil {
 		return nil, console.Errorf(console.CodeInvalid, "%v", err)
 	}
+	change := processors.Change{Policy: q.Policy, HyperV: q.HyperV}
 	if q.DryRun {
-		a, err := s.d.Guests().Register.CheckSetCPU(name, q.Policy)
+		a, err := s.d.Guests().Register.CheckSetCPU(name, change)
 		if err != nil {
 			return nil, err
 		}
 		return s.planned(a), nil
 	}
-	if err := s.d.Guests().Register.SetCPU(r.Context(), name, q.Policy, q.Operator); err != nil {
+	if err := s.d.Guests().Register.SetCPU(r.Context(), name, change, q.Operator); err != nil {
 		return nil, err
 	}
 	return s.one(r.Context(), name)
@@ -73,6 +76,6 @@ func (s *Server) chooseCPU(spec *pact.Spec) error {
 		return console.Errorf(console.CodeInvalid, "%v", err)
 	}
 	var err error
-	spec.CPU, err = s.d.Guests().Processors.Choose(spec.CPU.Policy, spec.Hosts)
+	spec.CPU, err = s.d.Guests().Processors.Choose(spec.CPU, spec.Hosts)
 	return err
 }

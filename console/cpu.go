@@ -13,6 +13,7 @@ type CPU struct {
 	XCR0     string   `json:"xcr0"`     // extended state, hexadecimal
 	PhysBits int      `json:"phys_bits"`
 	TSCKHz   int      `json:"tsc_khz"`
+	HyperV   bool     `json:"hyperv,omitempty"` // a guest sees Hyper-V's interface; a host offers it
 	// Of a host:
 	TSCScaling bool   `json:"tsc_scaling,omitempty"`
 	MSRList    string `json:"msr_list,omitempty"` // a digest of the registers that its KVM lists
@@ -25,6 +26,7 @@ type CPU struct {
 // SetCPURequest chooses a stopped guest's CPU anew: POST /api/v1/guests/{name}/cpu.
 type SetCPURequest struct {
 	Policy   string `json:"policy,omitempty"` // empty: the guest's own, computed again
+	HyperV   *bool  `json:"hyperv,omitempty"` // whether it is to see Hyper-V's interface; nil: as so far
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }

@@ -24,7 +24,7 @@ func processor(t *testing.T, leaf7 uint32) func() (cpu.Host, error) {
 		{Function: 0xd, Index: 2, Indexed: true, EAX: 0x100, EBX: 0x240},
 		{Function: 0x8000_0001, ECX: 0x121, EDX: 0x2c100800},
 		{Function: 0x8000_0008, EAX: 0x302e},
-	}, cpu.Facts{Brand: "Test CPU", TSCKHz: 2_000_000, MSRs: msrs})
+	}, cpu.Facts{Brand: "Test CPU", TSCKHz: 2_000_000, MSRs: msrs, HyperV: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,11 @@ func TestACPUForBothHosts(t *testing.T) {
 	if g, err = w.client.Guest(ctx, "g"); err != nil || g.Spec.CPU.Model != model {
 		t.Errorf("a dry run changed the CPU: %v", err)
 	}
-	if g, err = a.client.SetCPU(ctx, "g", console.SetCPURequest{Operator: "op"}); err != nil || g.CPU == nil || has(g.CPU, "avx2") || !has(g.CPU, "smep") {
+	windows := true
+	if g, err = a.client.SetCPU(ctx, "g", console.SetCPURequest{HyperV: &windows}); err != nil || !g.CPU.HyperV || !g.Spec.CPU.HyperV {
+		t.Fatalf("a CPU for Windows: %+v %v", g, err)
+	}
+	if g, err = a.client.SetCPU(ctx, "g", console.SetCPURequest{Operator: "op"}); err != nil || g.CPU == nil || has(g.CPU, "avx2") || !has(g.CPU, "smep") || !g.CPU.HyperV {
 		t.Fatalf("the new CPU: %+v %v", g, err)
 	}
 	if _, err := a.client.Start(ctx, "g", console.StartRequest{}); err != nil {

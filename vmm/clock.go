@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/vmm/cpu"
 	"github.com/pollux-ha/pollux/vmm/kvm"
+	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
 // guestClock is the time at which a loaded machine goes on. Loading state does not start it: it is
@@ -25,6 +26,7 @@ type vcpuClock struct {
 	deadline  uint64 // of the LAPIC's timer, in TSC units; 0: none
 	deadlines bool   // the timer has such
 	page      uint64 // guest-physical address of its pvclock; 0: the guest uses none
+	reference uint64 // the same of its referencePage
 }
 
 // takeClock moves what belongs to time from a vCPU's state to where it waits for Start.
@@ -41,6 +43,8 @@ func (s *vcpuState) takeClock(c *vcpuClock) error {
 			t.adjust = e.Value // KVM takes it as it is: the counter does not move by it
 		case e.Index == cpu.MSRSystemTime && e.Value&1 != 0: // enabled
 			t.page = e.Value &^ 1
+		case e.Index == cpu.MSRHyperVReferenceTSC && e.Value&1 != 0:
+			t.reference = e.Value &^ (memory.PageSize - 1)
 		}
 	}
 	*c = t
@@ -96,15 +100,19 @@ func (m *Machine) setClock() error {
 	return nil
 }
 
-// shownClock is the latest kvmclock that the loaded guest can have seen: any vCPU may read any one's page.
+// shownClock is the latest kvmclock that the loaded guest can have seen, as such or as Hyper-V's reference time: any vCPU may read any
+// one's page.
 func (m *Machine) shownClock(latest uint64) time.Duration {
 	shown := m.clock.kvmclock
 	for _, v := range m.clock.vcpus {
-		var b [pvclockBytes]byte
-		if v.page == 0 || m.ram.Access(v.page, b[:], false) != nil { // a damaged page tells nothing
-			continue
+		var seen uint64 // a damaged page tells nothing
+		if b := new([pvclockBytes]byte); v.page != 0 && m.ram.Access(v.page, b[:], false) == nil {
+			seen = parsePVClock(b).at(latest + v.adjust)
 		}
-		shown = max(shown, shownClock(m.clock.kvmclock, m.tscKHz, parsePVClock(&b).at(latest+v.adjust)))
+		if b := new([referencePageBytes]byte); v.reference != 0 && m.ram.Access(v.reference, b[:], false) == nil {
+			seen = parseReferencePage(b).at(latest + v.adjust)
+		}
+		shown = max(shown, shownClock(m.clock.kvmclock, m.tscKHz, seen))
 	}
 	return shown
 }

@@ -51,6 +51,7 @@ func probeCPU(sys *kvm.System, c *kvm.VCPU) (cpu.Host, error) {
 	f := cpu.Facts{
 		TSCScaling:  sys.Extension(kvm.CapTSCControl) != 0,
 		TSCDeadline: sys.Extension(kvm.CapTSCDeadlineTimer) != 0,
+		HyperV:      sys.OffersHyperV(),
 	}
 	if f.TSCKHz, err = c.TSCKHz(); err != nil {
 		return cpu.Host{}, err
@@ -205,6 +206,11 @@ func (m *Machine) chooseCPU(sys *kvm.System, c *kvm.VCPU) error {
 			m.msrs = append(m.msrs, r.Index)
 		}
 	}
+	if m.model.HyperV {
+		for _, r := range cpu.HyperVMSRs {
+			m.msrs = append(m.msrs, r.Index)
+		}
+	}
 	for bit, c := range map[cpu.Events]kvm.Cap{cpu.ExceptionPayload: kvm.CapExceptionPayload, cpu.TripleFault: kvm.CapTripleFaultEvent} {
 		if m.model.Events&bit == 0 {
 			continue
@@ -238,6 +244,11 @@ func (v *vcpu) shape() error {
 	}
 	if err := v.kvm.SetCPUID(entries(m.model.Leaves(v.id, m.cfg.CPUs))); err != nil {
 		return err
+	}
+	if m.model.HyperV {
+		if err := v.kvm.EnableHyperV(); err != nil {
+			return err
+		}
 	}
 	if err := v.kvm.SetUpMCE(cpu.MCEBanks); err != nil {
 		return err

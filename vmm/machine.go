@@ -315,6 +315,13 @@ func (m *Machine) Start() error {
 	if loaded && m.clock.advance > 0 {
 		m.advanceDevices(m.clock.advance)
 	}
+	if loaded {
+		for _, v := range m.vcpus {
+			if err := v.setHyperVPages(v.hyperV); err != nil {
+				return fmt.Errorf("give the guest its pages of Hyper-V's interface: %w", err)
+			}
+		}
+	}
 	if err := m.setClock(); err != nil {
 		return fmt.Errorf("set the guest's clocks: %w", err)
 	}

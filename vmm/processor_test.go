@@ -254,16 +254,19 @@ func TestMSRsSurvive(t *testing.T) {
 type image struct{ ram, state []byte }
 
 // captured makes a machine that stays in each pause that is asked for, and tells its image then.
-func captured(t *testing.T) (*Machine, <-chan image) {
+func captured(t *testing.T) (*Machine, <-chan image) { return capturedWith(t, Config{}) }
+
+func capturedWith(t *testing.T, cfg Config) (*Machine, <-chan image) {
 	c := NewCapture(1 << 14)
 	images := make(chan image, 1)
 	var m *Machine
-	m = newMachine(t, Config{OnPause: func(p *Pause) bool {
+	cfg.OnPause = func(p *Pause) bool {
 		if err := p.Capture(c); err != nil {
 			t.Error(err)
 		}
 		images <- image{bytes.Clone(m.RAM().Bytes()), bytes.Clone(c.State)}
 		return false
-	}})
+	}
+	m = newMachine(t, cfg)
 	return m, images
 }

@@ -66,6 +66,7 @@ func (v *vcpu) keepPowerOn() (err error) {
 	} else if n < int(s.msrs.N) {
 		return fmt.Errorf("vCPU %d: KVM does not read MSR %#x", v.id, s.msrs.Entries[n].Index)
 	}
+	s.takeHyperVPages()                // all zero
 	return s.takeClock(new(vcpuClock)) // time goes on
 }
 
@@ -204,6 +205,9 @@ func (m *Machine) resetVCPUs() error {
 			return err
 		}
 		if err := v.powerOn.write(v); err != nil {
+			return err
+		}
+		if err := v.setHyperVPages(hyperVPages{}); err != nil {
 			return err
 		}
 		v.halfDone = false

@@ -38,6 +38,7 @@ type vcpu struct {
 	state      vcpuState
 	deadline   kvm.MSRs // room for settleTimer
 	powerOn    vcpuState
+	hyperV     hyperVPages // of the loaded state
 	saveErr    error
 }
 
@@ -212,6 +213,9 @@ func (v *vcpu) dispatch() {
 		v.halfDone = true
 	case kvm.ExitReadMSR, kvm.ExitWriteMSR: // of a performance counter
 		v.kvm.FinishMSR(0)
+		v.halfDone = true
+	case kvm.ExitHyperV:
+		v.kvm.FinishHyperV()
 		v.halfDone = true
 	case kvm.ExitShutdown:
 		v.crash("triple fault")

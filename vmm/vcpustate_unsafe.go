@@ -310,6 +310,7 @@ func (v *vcpu) RestoreState(_ uint16, b []byte) error {
 	if err := s.takeClock(&clock); err != nil {
 		return err
 	}
+	v.hyperV = s.takeHyperVPages()
 	// KVM on Intel keeps the end of the LAPIC's timer as a value of the counter. Set with the counter that this machine has had so far, it could
 	// come minutes late.
 	if err := setTSC([]*vcpu{v}, []uint64{clock.tsc}); err != nil {

@@ -73,6 +73,7 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 			{Name: "copy", Label: "Its copy is on", Value: q.Get("copy"), Options: orNone(hosts, noCopy)},
 		}},
 		{Title: "Start", Inputs: []input{
+			{Name: "os", Label: "It runs", Value: q.Get("os"), Options: []option{{"", "Linux, or something else"}, {osWindows, "Windows"}}},
 			{Name: "boot", Label: "It boots", Value: q.Get("boot"), Options: []option{{bootDisk, "from its disk or the medium (UEFI)"}, {bootKernel, "a kernel that lies on its hosts"}}},
 			{Name: "medium", Label: "Installation medium", Value: q.Get("medium"), Help: "An ISO image at the same place on each host, like /srv/debian-12.iso. Empty: none"},
 			{Name: "start", Label: "Start it at once", Value: q.Get("start"), Kind: "check"},
@@ -82,7 +83,7 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 		}},
 		{Title: "More", Folded: true, Inputs: []input{
 			{Name: "objective", Label: "Minutes without protection in a month", Value: q.Get("objective"), Kind: "number", Help: "There is an alarm when it was more. Empty: none"},
-			{Name: "clock", Label: "Its hardware clock shows", Value: q.Get("clock"), Options: []option{{"", "universal time"}, {pact.ClockLocal, "local time, for Windows"}}},
+			{Name: "clock", Label: "Its hardware clock shows", Value: q.Get("clock"), Options: []option{{"", "what suits its system"}, {pact.ClockUTC, "universal time"}, {pact.ClockLocal, "local time"}}},
 			{Name: "cpu", Label: "Processor that it sees", Value: q.Get("cpu"), Options: []option{
 				{"pair", "what all of its hosts have"}, {"host", "all that its first host has"}, {"x86-64-v2", "x86-64-v2"}, {"x86-64-v3", "x86-64-v3"}, {"x86-64-v4", "x86-64-v4"}}},
 			{Name: "on_panic", Label: "After a crash", Value: q.Get("on_panic"), Options: []option{{string(pact.PanicRestart), "it boots again"}, {string(pact.PanicStop), "it is stopped"}, {string(pact.PanicKeep), "it stands still, for a dump"}}},
@@ -200,12 +201,16 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 		wrong.add("objective", err)
 		r.UnprotectedMaxSeconds = int64(minutes)
 	}
-	s.Clock, s.CPU.Policy, s.OnPanic, s.StartAfter = q.Get("clock"), q.Get("cpu"), pact.PanicPolicy(q.Get("on_panic")), split(q.Get("start_after"))
+	s.CPU = pact.CPUSpec{Policy: q.Get("cpu"), HyperV: q.Get("os") == osWindows}
+	s.Clock, s.OnPanic, s.StartAfter = pact.ClockFor(q.Get("clock"), s.CPU.HyperV), pact.PanicPolicy(q.Get("on_panic")), split(q.Get("start_after"))
 	return r, rows, wrong
 }
 
+// osWindows is how forms say that a guest runs Windows.
+const osWindows = "windows"
+
 // aboutGuests are words of refusals, and the fields that they are about.
-var aboutGuests = []blamed{{"GiB of memory", "memory"}, {"disks are to have", numbered("disk", 0)}, {"medium", "medium"}, {"initrd", "initrd"}, {"kernel", "kernel"}, {"processor", "cpu"}, {" CPU", "cpu"}, {"start_after", "start_after"}}
+var aboutGuests = []blamed{{"GiB of memory", "memory"}, {"disks are to have", numbered("disk", 0)}, {"medium", "medium"}, {"initrd", "initrd"}, {"kernel", "kernel"}, {"Hyper-V", "os"}, {"processor", "cpu"}, {" CPU", "cpu"}, {"start_after", "start_after"}}
 
 // blame finds the fields that the API's refusal is about.
 func blame(e *console.Error, rows map[string][]string, q url.Values) faults {

@@ -43,6 +43,19 @@ func TestAGuestIsCreated(t *testing.T) {
 	}
 }
 
+func TestAWindowsGuestIsCreated(t *testing.T) {
+	for clock, want := range map[string]string{"": "localtime", "utc": "utc"} {
+		site := invented.Calm()
+		post(New(site, nil), "/create", url.Values{"name": {"pacs"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "host": {"a"}, "copy": {"b"}, "boot": {"disk"}, "os": {"windows"}, "clock": {clock}})
+		if len(site.Orders()) != 1 {
+			t.Fatal(site.Orders())
+		}
+		if spec := site.Orders()[0].Body["spec"].(invented.M); spec["clock"] != want || spec["cpu"].(invented.M)["hyperv"] != true {
+			t.Errorf("with the clock %q: %v", clock, spec)
+		}
+	}
+}
+
 // What a guest will lack although it is created is told before people look at it.
 func TestAGuestIsCreatedWithWarnings(t *testing.T) {
 	site := invented.Calm().Set("/guests", invented.M{"warnings": []string{"b: this host has no bridge <lan>"}})

@@ -184,7 +184,18 @@ var orders = []order[*console.Guest]{
 			return map[string]any{"take_back": true}, nil
 		}},
 	{ID: "cpu", Title: "Processor", Admin: true, Setting: true, Notice: "%[1]s sees another processor from its next start on.", fits: stopped,
-		Fields: []guestField{{Name: "policy", Label: "Processor", Help: "pair: what all of its hosts have; host; or a level like x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }}}, body: text("policy")},
+		Fields: []guestField{
+			{Name: "policy", Label: "Processor", Help: "pair: what all of its hosts have; host; or a level like x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }},
+			{Name: "os", Label: "It runs", Help: "Windows gets Hyper-V's clock and timers", Choices: []string{"other", osWindows}, Now: func(g *console.Guest) string {
+				return map[bool]string{false: "other", true: osWindows}[g.Spec.CPU.HyperV]
+			}},
+		}, body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
+			body := map[string]any{"policy": strings.TrimSpace(q.Get("policy"))}
+			if q.Has("os") {
+				body["hyperv"] = q.Get("os") == osWindows
+			}
+			return body, nil
+		}},
 	{ID: "delete", gone: true, method: http.MethodDelete, Title: "Delete", Admin: true, Typed: true, Setting: true, Notice: "%[1]s is forgotten. Its disks are moved aside on each host, not erased. Saved memory is.",
 		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, body: confirmed},
 }

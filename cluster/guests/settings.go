@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -96,17 +97,17 @@ func (r *Register) CheckStartAfter(guest string, others []string) error {
 func (r *Register) StopTime(a pact.Assignment) time.Duration { return keeper.StopTime(r.p.Config, a) }
 
 // CheckSetCPU says what CPU a guest would get, or why it can't get another one.
-func (r *Register) CheckSetCPU(guest, policy string) (pact.Assignment, error) {
+func (r *Register) CheckSetCPU(guest string, c processors.Change) (pact.Assignment, error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return a, err
 	}
-	return r.p.Processors.ForStopped(a, policy)
+	return r.p.Processors.ForStopped(a, c)
 }
 
 // SetCPU chooses a stopped guest's CPU anew, from what its hosts have by now.
-func (r *Register) SetCPU(ctx context.Context, guest, policy, operator string) error {
-	a, err := r.CheckSetCPU(guest, policy)
+func (r *Register) SetCPU(ctx context.Context, guest string, c processors.Change, operator string) error {
+	a, err := r.CheckSetCPU(guest, c)
 	if err != nil {
 		return err
 	}

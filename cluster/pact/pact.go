@@ -155,6 +155,8 @@ type Spec struct {
 type CPUSpec struct {
 	Policy string `json:"policy"`          // what the operator asked for: "pair", "host", "x86-64-v3"
 	Model  string `json:"model,omitempty"` // the model that was chosen, for all starts and both copies: the text of a vmm/cpu.Model
+	// HyperV asks for Hyper-V's interface, which Windows is made for, in the place of KVM's own.
+	HyperV bool `json:"hyperv,omitempty" level:"3"`
 }
 
 // FirmwareUEFI is UEFI firmware: OVMF as the distribution packages it.

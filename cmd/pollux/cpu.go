@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -19,20 +20,49 @@ const cpuHelp = "what the guest's CPUs are: pair (what all its hosts have), host
 func (p *program) guestCPUCommand() *cobra.Command {
 	var o order
 	var r console.SetCPURequest
+	var windows osOption
 	cmd := p.mutation("cpu", "Choose a stopped guest's CPU anew", `Choose a stopped guest's CPU anew, from what its hosts have by now. A guest keeps the CPU that was
 computed when it was created, through all starts and on all its hosts; this is the only way to another
 one: after a host was replaced, or its kernel or microcode gave it other features.
 
 An operating system may mind another CPU as it would on another machine.`, &o, false,
-		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
+		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if _, err := cpu.ParsePolicy(r.Policy); err != nil {
 				return nil, usagef("--cpu: %w", err)
+			}
+			if cmd.Flags().Changed("os") {
+				r.HyperV = (*bool)(&windows)
 			}
 			r.DryRun, r.Operator = o.dryRun, operator()
 			return p.client().SetCPU(ctx, name, r)
 		})
 	cmd.Flags().StringVar(&r.Policy, "cpu", "", cpuHelp+"; without it the guest's own, computed again")
+	cmd.Flags().Var(&windows, "os", osHelp+"; without it as so far")
+	cmd.Flags().Lookup("os").DefValue = ""
 	return cmd
+}
+
+const osHelp = "what runs in the guest: windows, which gets Hyper-V's clock and timers; linux; or other"
+
+// osOption says whether a guest runs Windows.
+type osOption bool
+
+func (o *osOption) Type() string { return "system" }
+
+func (o *osOption) String() string {
+	if *o {
+		return "windows"
+	}
+	return "linux"
+}
+
+func (o *osOption) Set(v string) error {
+	v = strings.ToLower(v)
+	if v != "windows" && v != "linux" && v != "other" {
+		return errors.New("give windows, linux or other")
+	}
+	*o = v == "windows"
+	return nil
 }
 
 // cpuCommand tells what CPUs the hosts have.
@@ -101,6 +131,9 @@ func cpuTable(w io.Writer, hosts map[string]*console.CPU) {
 			if len(lacks) > 0 {
 				fmt.Fprintf(w, "%s lacks %s\n", name, strings.Join(lacks, " "))
 			}
+			if !c.HyperV {
+				fmt.Fprintf(w, "%s does not offer Hyper-V's interface, for guests of --os windows\n", name)
+			}
 		}
 	}
 }
@@ -110,8 +143,12 @@ func describeCPU(c *console.CPU) string {
 	if c.Problem != "" {
 		return fmt.Sprintf("CPU %s: %s", c.Policy, c.Problem)
 	}
-	return fmt.Sprintf("CPU %s: %s (%s, family %#x, model %#x, stepping %d), %s, %d features, %d kHz",
+	line := fmt.Sprintf("CPU %s: %s (%s, family %#x, model %#x, stepping %d), %s, %d features, %d kHz",
 		c.Policy, c.Brand, c.Vendor, c.Family, c.Model, c.Stepping, c.Level, len(c.Features), c.TSCKHz)
+	if c.HyperV {
+		line += ", Hyper-V's interface"
+	}
+	return line
 }
 
 // model is the CPU of "vm run"; nil is all that this host has.
@@ -120,7 +157,7 @@ func (o vmOptions) model() (*cpu.Model, error) {
 	if err != nil {
 		return nil, usagef("--cpu: %w", err)
 	}
-	if policy == cpu.HostP || policy == cpu.Pair {
+	if (policy == cpu.HostP || policy == cpu.Pair) && !bool(o.windows) {
 		return nil, nil
 	}
 	host, err := vmm.HostCPU()
@@ -128,7 +165,7 @@ func (o vmOptions) model() (*cpu.Model, error) {
 		return nil, err
 	}
 	host.Name = "this host"
-	m, err := cpu.For(policy, []cpu.Host{host})
+	m, err := cpu.Choose(policy, bool(o.windows), []cpu.Host{host})
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ directory as guests/NAME/disk0.raw and so on.
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			var err error
 			spec := settings.spec
+			spec.Clock = pact.ClockFor(spec.Clock, spec.CPU.HyperV)
 			if spec.MemoryBytes, err = parseMemory(settings.memory); err != nil {
 				return nil, usagef("--memory %s: %w", settings.memory, err)
 			}

@@ -35,3 +35,15 @@ func TestSlowReplicaOption(t *testing.T) {
 		}
 	}
 }
+
+func TestOSOption(t *testing.T) {
+	for typed, want := range map[string]osOption{"windows": true, "Windows": true, "linux": false, "other": false} {
+		o := !want
+		if err := o.Set(typed); err != nil || o != want {
+			t.Errorf("--os %s: %v, %v", typed, o, err)
+		}
+	}
+	if err := new(osOption).Set("win2k22"); err == nil {
+		t.Error("a name that is not known is taken")
+	}
+}

@@ -23,13 +23,14 @@ func (s *guestSettings) flags(f *pflag.FlagSet) {
 	f.StringVar(&s.memory, "memory", "256M", "memory, in bytes or with K, M, G")
 	f.IntVar(&s.spec.CPUs, "cpus", 1, "virtual CPUs")
 	f.StringVar(&s.spec.CPU.Policy, "cpu", string(cpu.Pair), cpuHelp)
+	f.Var((*osOption)(&s.spec.CPU.HyperV), "os", osHelp)
 	f.Var((*cdromOption)(&s.spec.CDROM), "cdrom", "a drive with the image of a CD or DVD, a file on all hosts of the guest; or none, for an empty one")
-	f.Var((*clockOption)(&s.spec.Clock), "clock", "what the hardware clock shows: utc, or localtime (the time zone of the host on which the guest starts)")
+	f.Var((*clockOption)(&s.spec.Clock), "clock", "what the hardware clock shows: utc, or localtime (the time zone of the host on which the guest starts), which a new guest of --os windows gets")
 	f.BoolVar(&s.spec.Test, "test", false, "it is there to be tested: a fault that is injected needs no confirmation")
 }
 
 // described are the settings that the description of a machine has, too, with how pflag shows that they have no default of their own.
-var described = map[string]string{"memory": "", "cpus": "0", "cpu": "", "on-panic": "", "clock": "as described"}
+var described = map[string]string{"memory": "", "cpus": "0", "cpu": "", "os": "", "on-panic": "", "clock": "as described"}
 
 // importFlags are the options of a guest whose machine has a description, which says what is not given.
 func (s *guestSettings) importFlags(f *pflag.FlagSet) {
@@ -52,6 +53,7 @@ func (s *guestSettings) over(to *pact.Spec, given func(name string) bool) (err e
 		"start-after":     func() { to.StartAfter = s.spec.StartAfter },
 		"cpus":            func() { to.CPUs = s.spec.CPUs },
 		"cpu":             func() { to.CPU.Policy = s.spec.CPU.Policy },
+		"os":              func() { to.CPU.HyperV = s.spec.CPU.HyperV },
 		"cdrom":           func() { to.CDROM = s.spec.CDROM },
 		"clock":           func() { to.Clock, to.ClockOffset = s.spec.Clock, 0 },
 		"test":            func() { to.Test = s.spec.Test },

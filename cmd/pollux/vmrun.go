@@ -56,6 +56,7 @@ type vmOptions struct {
 	onPanic                 string
 	services                vmServices
 	clock                   string
+	windows                 osOption
 	identity                pact.Identity
 	debug                   bool
 }
@@ -104,7 +105,8 @@ unless --no-reboot is given.
 	f.StringVar(&o.services.keep, "balloon", "", "ask the guest to keep only so much of its memory")
 	f.StringVar(&o.onPanic, "on-panic", string(pact.PanicStop), "what becomes of a guest that has crashed, panicked or starved its watchdog: restart, stop or keep (it stands still)")
 	identityFlags(f, &o.identity)
-	f.Var((*clockOption)(&o.clock), "clock", "what the hardware clock shows: utc or localtime")
+	f.Var(&o.windows, "os", osHelp)
+	f.Var((*clockOption)(&o.clock), "clock", "what the hardware clock shows: utc, or localtime, which --os windows chooses")
 	f.BoolVar(&o.noReboot, "no-reboot", false, "end, too, when the guest resets")
 	f.BoolVar(&o.debug, "debug", false, "log on standard error what the machine does, and which devices the guest misses")
 	return cmd
@@ -325,7 +327,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		}
 	}
 	config.Identity = o.identityOf()
-	if o.clock == pact.ClockLocal {
+	if pact.ClockFor(o.clock, bool(o.windows)) == pact.ClockLocal {
 		_, east := time.Now().Zone()
 		config.ClockOffset = time.Duration(east) * time.Second
 	}

@@ -34,6 +34,7 @@ type Facts struct {
 	TSCKHz      int
 	TSCScaling  bool
 	TSCDeadline bool // KVM_CAP_TSC_DEADLINE_TIMER: older kernels do not say it in CPUID
+	HyperV      bool // KVM has all of Hyper-V's interface that guests are shown
 	Events      Events
 	MSRs        MSRSet
 	MSRList     uint32
@@ -62,6 +63,12 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 		Vendor: vendor, Signature: one.EAX & 0x0fff_3fff, Brand: f.Brand,
 		ArchCaps: f.ArchCaps, TSCKHz: f.TSCKHz, Events: f.Events,
 		PhysBits: int(ext8.EAX & 0xff), LinearBits: int(ext8.EAX >> 8 & 0xff), GuestPhysBits: int(ext8.EAX >> 16 & 0xff),
+	}
+	if f.HyperV {
+		h.MSRs = slices.Clone(h.MSRs)
+		for _, r := range HyperVMSRs {
+			h.MSRs.Add(r.Index)
+		}
 	}
 	m := &h.Model
 	if m.Brand = cleanBrand(f.Brand); m.Brand == "" {
@@ -209,6 +216,9 @@ func (h *Host) Check(m *Model) error {
 	}
 	if e := m.Events &^ h.Events; e != 0 {
 		say("has a kernel that is too old: its KVM does not tell of pending %s", e)
+	}
+	if m.HyperV && !h.OffersHyperV() {
+		say("does not offer Hyper-V's interface, which a guest of --os windows has: that takes this version of Pollux, and Linux 5.14 or later with CONFIG_KVM_HYPERV")
 	}
 	if wrong == nil {
 		return nil

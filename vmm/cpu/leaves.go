@@ -53,7 +53,11 @@ func (m *Model) Leaves(id, n int) []Leaf {
 		num, den := ratio(uint64(m.TSCKHz), apicBusHz/1000, 1<<32/(apicBusHz/1000))
 		out = append(out, Leaf{Function: 0x15, EAX: den, EBX: num, ECX: apicBusHz})
 	}
-	out = append(out, m.kvmLeaves()...)
+	if m.HyperV {
+		out = append(out, hyperVLeaves(n)...)
+	} else {
+		out = append(out, m.kvmLeaves()...)
+	}
 
 	top := uint32(intelMax)
 	if m.isAMD() {

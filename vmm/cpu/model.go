@@ -26,6 +26,9 @@ type Model struct {
 	Caches []Cache // by level and type
 	TSCKHz int     // rate of the time stamp counter; 0: unknown
 	Events Events
+
+	// HyperV says that the guest sees Hyper-V's interface, and none of KVM's own. No host's model has it: see Host.OffersHyperV.
+	HyperV bool
 }
 
 // Cache is one cache of a processor (CPUID leaf 4; on AMD 0x8000001d).

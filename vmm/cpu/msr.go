@@ -43,9 +43,9 @@ const MiscEnable = 1<<0 | 1<<11 | 1<<12
 // in each checkpoint.
 const MCEBanks = 2
 
-// MSRs are all that a checkpoint carries, in the order in which they are restored. Not among them are
-// those that only say what the host is like, performance counters, debug stores and tracing, shadow stacks, AMX, nested
-// virtualization's and Hyper-V's, which guests are not shown; AMD's records of the last branch, which the next branch
+// MSRs are all that a checkpoint of any guest carries, in the order in which they are restored. Not among them are
+// those that only say what the host is like, performance counters, debug stores and tracing, shadow stacks, AMX and nested
+// virtualization's, which guests are not shown; AMD's records of the last branch, which the next branch
 // replaces and most kernels can't set; and kvmclock's wall time: to set its register has KVM write
 // into guest memory, once, where a guest that has booted anew may have something else by now.
 //
@@ -108,11 +108,13 @@ var MSRs = func() []MSR {
 	)
 }()
 
-// FindMSR finds a register of the list.
+// FindMSR finds a register of MSRs or HyperVMSRs.
 func FindMSR(index uint32) (MSR, bool) {
-	for _, r := range MSRs {
-		if r.Index == index {
-			return r, true
+	for _, list := range [...][]MSR{MSRs, HyperVMSRs} {
+		for _, r := range list {
+			if r.Index == index {
+				return r, true
+			}
 		}
 	}
 	return MSR{}, false

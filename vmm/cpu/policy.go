@@ -53,7 +53,10 @@ var ErrRefused = errors.New("no CPU model fits")
 
 // For computes the model of a guest that may run on these hosts, the first of which starts it. Its
 // errors wrap ErrRefused and say which host lacks what.
-func For(p Policy, hosts []Host) (Model, error) {
+func For(p Policy, hosts []Host) (Model, error) { return Choose(p, false, hosts) }
+
+// Choose is For, and gives the model Hyper-V's interface if that is asked for.
+func Choose(p Policy, hyperV bool, hosts []Host) (Model, error) {
 	if len(hosts) == 0 {
 		return Model{}, fmt.Errorf("%w: no host is named", ErrRefused)
 	}
@@ -97,6 +100,9 @@ func For(p Policy, hosts []Host) (Model, error) {
 		m = first.Model
 	}
 	m.Features = m.lasting()
+	if hyperV {
+		m.withHyperV()
+	}
 	m.settle()
 	m.TSCKHz = khz
 	for i := range hosts {

@@ -14,7 +14,11 @@ const MaxText = 2048
 // ErrText says that a text is none of a model, or of a later version of this program.
 var ErrText = errors.New("CPU model")
 
-const textVersion = "cpu1"
+// The first word of a text. Versions that know nothing of Hyper-V's interface say of the second one that it is of another version.
+const (
+	textVersion   = "cpu1"
+	hyperVVersion = "cpu1+hyperv"
+)
 
 // Text is the model in one line of "key=value" words. All numbers are hexadecimal but those of rates and
 // widths:
@@ -33,7 +37,11 @@ func (m *Model) Text() string {
 }
 
 func (m *Model) text(b *strings.Builder) {
-	fmt.Fprintf(b, "%s vendor=%s sig=%x features=", textVersion, m.Vendor, m.Signature)
+	version := textVersion
+	if m.HyperV {
+		version = hyperVVersion
+	}
+	fmt.Fprintf(b, "%s vendor=%s sig=%x features=", version, m.Vendor, m.Signature)
 	for i, w := range m.Features {
 		if i > 0 {
 			b.WriteByte('.')
@@ -81,7 +89,7 @@ func ParseModel(s string) (Model, error) {
 	p := newParser(s)
 	var m Model
 	p.model(&m)
-	m.Brand = p.brand()
+	m.Brand, m.HyperV = p.brand(), p.hyperV
 	return m, p.done(m.Text)
 }
 
@@ -120,6 +128,7 @@ func ParseHost(s string) (Host, error) {
 // parser takes a text apart, word by word in their order. The first error stays.
 type parser struct {
 	all, rest string
+	hyperV    bool
 	err       error
 }
 
@@ -130,7 +139,7 @@ func newParser(s string) *parser {
 		return p
 	}
 	version, rest, _ := strings.Cut(s, " ")
-	if version != textVersion {
+	if p.hyperV = version == hyperVVersion; version != textVersion && !p.hyperV {
 		p.fail("%.20q is not of this program's version (%s)", version, textVersion)
 	}
 	p.rest = rest

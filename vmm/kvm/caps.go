@@ -30,9 +30,11 @@ const (
 	CapSignalMSI          Cap = 77
 	CapReadOnlyMem        Cap = 81
 	CapIOEventFDAnyLength Cap = 122
+	CapHyperVSynIC        Cap = 123
 	CapImmediateExit      Cap = 136
 	CapManualDirtyLog     Cap = 168
 	CapDirtyRing          Cap = 192
+	CapHyperVEnforceCPUID Cap = 199
 	CapSregs2             Cap = 200
 	CapXSAVE2             Cap = 208
 	CapPreFault           Cap = 236

@@ -14,6 +14,7 @@ const (
 	ExitIntr          ExitReason = 10
 	ExitInternalError ExitReason = 17
 	ExitSystemEvent   ExitReason = 24
+	ExitHyperV        ExitReason = 27
 	ExitReadMSR       ExitReason = 29
 	ExitWriteMSR      ExitReason = 30
 	ExitDirtyRingFull ExitReason = 31

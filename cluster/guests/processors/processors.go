@@ -4,6 +4,7 @@
 package processors
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -105,12 +106,13 @@ func parse(host, text string) (cpu.Host, error) {
 	return h, nil
 }
 
-// Choose decides a guest's CPU: that of a policy's name, for these hosts. If there is none, the error says which host lacks what.
-func (p *Processors) Choose(policy string, hosts []string) (pact.CPUSpec, error) {
-	chosen, err := cpu.ParsePolicy(policy)
+// Choose decides a guest's CPU: the model for what is asked, on these hosts. If there is none, the error says which host lacks what.
+func (p *Processors) Choose(asked pact.CPUSpec, hosts []string) (pact.CPUSpec, error) {
+	policy, err := cpu.ParsePolicy(asked.Policy)
 	if err != nil {
 		return pact.CPUSpec{}, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
+	chosen := pact.CPUSpec{Policy: string(policy), HyperV: asked.HyperV}
 	list := make([]cpu.Host, 0, len(hosts))
 	var errs []error
 	for _, name := range hosts {
@@ -122,32 +124,40 @@ func (p *Processors) Choose(policy string, hosts []string) (pact.CPUSpec, error)
 		list = append(list, h)
 	}
 	if len(list) == 0 && p.own.probe == nil {
-		return pact.CPUSpec{Policy: string(chosen)}, nil // nobody in this cluster speaks of CPUs
+		return chosen, nil // nobody in this cluster speaks of CPUs
 	}
 	if len(errs) > 0 {
 		return pact.CPUSpec{}, fmt.Errorf("%w: the guest's CPU can't be chosen: %w", refusal.ErrRefused, errors.Join(errs...))
 	}
-	m, err := cpu.For(chosen, list)
+	m, err := cpu.Choose(policy, asked.HyperV, list)
 	if err != nil {
 		return pact.CPUSpec{}, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
-	return pact.CPUSpec{Policy: string(chosen), Model: m.Text()}, nil
+	chosen.Model = m.Text()
+	return chosen, nil
 }
 
-// ForStopped returns a guest's assignment with the CPU that a policy gives it now; "" is the guest's own policy. A guest that is not stopped
-// keeps its CPU: that is an error.
-func (p *Processors) ForStopped(a pact.Assignment, policy string) (pact.Assignment, error) {
+// Change is what an operator asks of a guest's CPU. What is zero stays as the guest has it.
+type Change struct {
+	Policy string
+	HyperV *bool
+}
+
+// ForStopped returns a guest's assignment with the CPU that it gets now. A guest that is not stopped keeps its CPU: that is an error.
+func (p *Processors) ForStopped(a pact.Assignment, c Change) (pact.Assignment, error) {
 	if a.Mode != pact.Stopped || a.Desired != pact.DesiredStopped {
 		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", refusal.ErrRefused, a.Mode, a.Desired)
 	}
 	if why := a.KeepsMachine(); why != "" {
 		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)
 	}
-	if policy == "" {
-		policy = a.Spec.CPU.Policy
+	asked := a.Spec.CPU
+	asked.Policy = cmp.Or(c.Policy, asked.Policy)
+	if c.HyperV != nil {
+		asked.HyperV = *c.HyperV
 	}
 	var err error
-	a.Spec.CPU, err = p.Choose(policy, a.Spec.Hosts)
+	a.Spec.CPU, err = p.Choose(asked, a.Spec.Hosts)
 	return a, err
 }
 

@@ -19,7 +19,7 @@ const (
 )
 
 // processor is a host's CPU with some bits of leaf 7 EBX.
-func processor(t *testing.T, leaf7 uint32) Probe {
+func processor(t *testing.T, leaf7 uint32, hyperV bool) Probe {
 	t.Helper()
 	var msrs cpu.MSRSet
 	for _, r := range cpu.MSRs {
@@ -33,7 +33,7 @@ func processor(t *testing.T, leaf7 uint32) Probe {
 		{Function: 0xd, Index: 2, Indexed: true, EAX: 0x100, EBX: 0x240},
 		{Function: 0x8000_0001, ECX: 0x121, EDX: 0x2c100800},
 		{Function: 0x8000_0008, EAX: 0x302e},
-	}, cpu.Facts{Brand: "Test CPU", TSCKHz: 2_000_000, MSRs: msrs})
+	}, cpu.Facts{Brand: "Test CPU", TSCKHz: 2_000_000, MSRs: msrs, HyperV: hyperV})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,9 +49,9 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 		}
 		return New("a", own, nil) // a host knows its own CPU without the roster
 	}
-	whole, less := look(processor(t, avx2|bmi1)), look(processor(t, bmi1))
+	whole, less := look(processor(t, avx2|bmi1, false)), look(processor(t, bmi1, false))
 	a := pact.Assignment{Guest: "g", Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: pact.Spec{Hosts: []string{"a"}, CPU: pact.CPUSpec{Policy: "host"}}}
-	a, err := whole.ForStopped(a, "")
+	a, err := whole.ForStopped(a, Change{})
 	if err != nil || a.Spec.CPU.Policy != "host" || a.Spec.CPU.Model == "" {
 		t.Fatalf("%+v %v", a.Spec.CPU, err)
 	}
@@ -64,11 +64,35 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 		}
 	}
 	a.Mode = pact.Solo
-	if _, err := whole.ForStopped(a, ""); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := whole.ForStopped(a, Change{}); !errors.Is(err, refusal.ErrRefused) {
 		t.Errorf("a guest that runs gets another CPU: %v", err)
 	}
-	if _, err := whole.Choose("no such policy", a.Spec.Hosts); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := whole.Choose(pact.CPUSpec{Policy: "no such policy"}, a.Spec.Hosts); !errors.Is(err, refusal.ErrRefused) {
 		t.Errorf("a policy that does not exist: %v", err)
+	}
+}
+
+// A guest keeps Hyper-V's interface until somebody says otherwise, and runs only where that is offered.
+func TestAGuestForWindows(t *testing.T) {
+	with := New("a", Look(processor(t, bmi1, true), zap.NewNop(), nil), nil)
+	without := New("a", Look(processor(t, bmi1, false), zap.NewNop(), nil), nil)
+	a := pact.Assignment{Guest: "g", Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: pact.Spec{Hosts: []string{"a"}}}
+	yes, no := true, false
+	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "a does not offer Hyper-V's interface") {
+		t.Errorf("on a host without it: %v", err)
+	}
+	for _, step := range []struct {
+		Change
+		want bool
+	}{{Change{}, false}, {Change{HyperV: &yes}, true}, {Change{Policy: "host"}, true}, {Change{HyperV: &no}, false}} {
+		var err error
+		if a, err = with.ForStopped(a, step.Change); err != nil {
+			t.Fatal(err)
+		}
+		m, err := cpu.ParseModel(a.Spec.CPU.Model)
+		if why := without.Unfit(a, "a"); err != nil || a.Spec.CPU.HyperV != step.want || m.HyperV != step.want || (why != "") != step.want {
+			t.Errorf("after %+v: %+v (%v), and of a host without it: %q", step.Change, a.Spec.CPU, err, why)
+		}
 	}
 }
 
@@ -78,7 +102,7 @@ func TestAHostWithoutKVM(t *testing.T) {
 	if own.Text() != "" || own.Problem() != "no KVM here" {
 		t.Errorf("%q %q", own.Text(), own.Problem())
 	}
-	if _, err := New("a", own, nil).Choose("pair", []string{"a"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "its log says why") {
+	if _, err := New("a", own, nil).Choose(pact.CPUSpec{}, []string{"a"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "its log says why") {
 		t.Errorf("its CPU is chosen: %v", err)
 	}
 	if none := Look(nil, zap.NewNop(), nil); none.Problem() != "" {

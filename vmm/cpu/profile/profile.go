@@ -82,8 +82,10 @@ const (
 	capXCRs             = 56
 	capTSCControl       = 60
 	capTSCDeadline      = 72
+	capHyperVSynIC      = 123
 	capGetMSRFeatures   = 153
 	capExceptionPayload = 164
+	capHyperVEnforce    = 199
 	capVMTSCControl     = 214
 	capTripleFaultEvent = 218
 )
@@ -116,6 +118,7 @@ func (p *Profile) Host(name string) (cpu.Host, error) {
 	}
 	f := cpu.Facts{
 		Brand: p.Brand, Microcode: p.Microcode, Kernel: k.Kernel, TSCKHz: p.TSCKHz,
+		HyperV:     k.Capability(capHyperVSynIC) != 0 && k.Capability(capHyperVEnforce) != 0,
 		TSCScaling: k.Capability(capTSCControl) != 0, TSCDeadline: k.Capability(capTSCDeadline) != 0,
 	}
 	if k.Capability(capGetMSRFeatures) != 0 {

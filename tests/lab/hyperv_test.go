@@ -1,0 +1,85 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/tests/lab/parts"
+)
+
+// hyperVScript runs the probe, and tells again and again by what the kernel keeps time, and how often each CPU's synthetic timer has fired.
+const hyperVScript = `ifconfig eth0 up
+udhcpc -q -t 20 -T 2 -i eth0 -s /dhcp
+/probe 10 &
+while sleep 1; do
+	echo "L2: $(cat /sys/devices/system/clocksource/clocksource0/current_clocksource) $(grep HVS: /proc/interrupts)"
+done
+`
+
+var hyperVLine = regexp.MustCompile(`L2: (\S+) +HVS:([ 0-9]+)Hyper-V`)
+
+// A stock kernel takes a machine that is made for Windows for Hyper-V, and uses all of it that Windows does, but for messages. The clocks and
+// timers of all its CPUs go on through a takeover and a switchover.
+func TestStockKernelOnHyperV(t *testing.T) {
+	for _, cpus := range []int{1, 2, 4} {
+		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) { onHyperV(t, cpus) })
+	}
+}
+
+func onHyperV(t *testing.T, cpus int) {
+	Need(t)
+	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(15*time.Minute))
+	defer cancel()
+	probe, err := parts.Program(ctx, "./tests/lab/probe")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := try(ctx, t, Options{Data: guestFiles(ctx, t, func(k *parts.Kernel, initrd string) error {
+		return parts.WriteGuestInit(k, initrd, hyperVScript, map[string]string{"/probe": probe})
+	})})
+	a, b := s.l.Host("a"), s.l.Host("b")
+	s.start(ctx, ofStock("--os", "windows", "--memory", "128M", "--cpus", fmt.Sprint(cpus), "--disk", "size=64M", "--net", "bridge=lan")...)
+	s.connect(ctx, 200*time.Millisecond)
+
+	fired := make([]int, cpus)
+	keepsTime := func(on *Host) {
+		t.Helper()
+		s.must("it runs on "+on.Name, s.c.WaitPrimary(ctx, "g", on))
+		for range 2 { // the first line may be from before the move
+			s.until(ctx, "the timers of all CPUs fire", time.Second, func() (bool, error) {
+				said, err := s.c.Console(ctx, on, "g")
+				lines := hyperVLine.FindAllStringSubmatch(said, -1)
+				if len(lines) == 0 {
+					return false, fmt.Errorf("%w: %s", err, end(said, 500))
+				}
+				last := lines[len(lines)-1]
+				now := make([]int, cpus)
+				for cpu, count := range strings.Fields(last[2]) {
+					now[cpu], _ = strconv.Atoi(count)
+				}
+				for cpu := range now {
+					if now[cpu] <= fired[cpu] || last[1] != "hyperv_clocksource_tsc_page" {
+						return false, fmt.Errorf("%q, and before that %d", last[0], fired)
+					}
+				}
+				fired = now
+				return true, nil
+			})
+		}
+		s.must("no clock has gone back, on the same connection", s.probe.More(ctx, 10))
+	}
+	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
+	keepsTime(a)
+	s.must("the plug of a is pulled", a.PowerCut())
+	keepsTime(b)
+	s.must("a is on again", a.PowerOn(ctx))
+	s.must("it is switched over", s.c.Switchover(ctx, "g"))
+	keepsTime(a)
+	_, r := s.probe.Look()
+	t.Logf("timers %d, report %+v", fired, r)
+}
