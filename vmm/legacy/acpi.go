@@ -3,7 +3,6 @@ package legacy
 import (
 	"encoding/binary"
 	"fmt"
-	"math/bits"
 	"time"
 
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -14,6 +13,7 @@ import (
 const (
 	pmTimerHz = 3_579_545
 
+	pm1Timer       = 1      // TMR_STS and TMR_EN
 	pm1PowerButton = 1 << 8 // PWRBTN_STS and PWRBTN_EN
 	pm1Status      = 0xc731 // status bits, cleared by writing one
 	pm1Enable      = 0x4721 // timer, global lock, power and sleep button, RTC, PCIe wake
@@ -37,9 +37,10 @@ type ACPI struct {
 
 	// The timer shows base ticks plus the time since started while it runs. It stands still between
 	// RestoreState and Activate.
-	base    uint32
+	base    uint64
 	started time.Duration
 	runs    bool
+	carry   carry
 }
 
 // NewACPI maps the block at platform.PMBase. Its timer begins to run with Activate. The device lock is
@@ -47,6 +48,7 @@ type ACPI struct {
 func NewACPI(p platform.Platform) (*ACPI, error) {
 	start := time.Now()
 	a := &ACPI{p: p, clock: func() time.Duration { return time.Since(start) }}
+	a.carry.after = func(d time.Duration, fn func()) stopper { return time.AfterFunc(d, fn) }
 	if err := p.Ports().Map(platform.PMBase, platform.PMWindowSize, (*pmBlock)(a)); err != nil {
 		return nil, fmt.Errorf("map the ACPI registers: %w", err)
 	}
@@ -79,29 +81,18 @@ func (a *ACPI) Activate() error {
 	if !a.runs {
 		a.started, a.runs = a.clock(), true
 	}
+	a.carry.active = true
+	a.awaitCarry()
 	a.level = a.wanted()
 	a.p.SetIRQ(platform.SCIIRQ, a.level)
 	return nil
-}
-
-// ticks converts a duration to ticks of the timer, modulo 2^32.
-func ticks(d time.Duration) uint32 {
-	hi, lo := bits.Mul64(uint64(d), pmTimerHz)
-	t, _ := bits.Div64(hi%uint64(time.Second), lo, uint64(time.Second))
-	return uint32(t)
-}
-
-func (a *ACPI) timer() uint32 {
-	if !a.runs {
-		return a.base
-	}
-	return a.base + ticks(a.clock()-a.started)
 }
 
 // wanted says whether the SCI is to be raised.
 func (a *ACPI) wanted() bool { return a.status&a.enable != 0 || a.gpeStatus&a.gpeEnable != 0 }
 
 func (a *ACPI) update() {
+	a.awaitCarry()
 	if level := a.wanted(); level != a.level {
 		a.level = level
 		a.p.SetIRQ(platform.SCIIRQ, level)
@@ -114,19 +105,23 @@ func (b *pmBlock) Read(off uint64, data []byte) {
 	a := (*ACPI)(b)
 	var regs [platform.PMWindowSize]byte // what is not a register reads as 0
 	le := binary.LittleEndian
+	if off == platform.PM1EventOffset {
+		a.noteCarry()
+	}
 	le.PutUint16(regs[platform.PM1EventOffset:], a.status)
 	le.PutUint16(regs[platform.PM1EventOffset+2:], a.enable)
 	le.PutUint16(regs[platform.PM1ControlOffset:], a.control|pm1SCI)
 	le.PutUint16(regs[platform.GPE0Offset:], a.gpeStatus)
 	le.PutUint16(regs[platform.GPE0Offset+2:], a.gpeEnable)
 	if off < platform.PMTimerOffset+4 && off+uint64(len(data)) > platform.PMTimerOffset {
-		le.PutUint32(regs[platform.PMTimerOffset:], a.timer())
+		le.PutUint32(regs[platform.PMTimerOffset:], uint32(a.timer()))
 	}
 	copy(data, regs[off:])
 }
 
 func (b *pmBlock) Write(off uint64, data []byte) {
 	a := (*ACPI)(b)
+	a.noteCarry() // so that it can be cleared
 	for i, v := range data {
 		reg := int(off) + i
 		shift := 8 * (reg & 1)
@@ -152,6 +147,7 @@ func (b *pmBlock) Write(off uint64, data []byte) {
 
 // Reset implements platform.Resetter. The timer has no reset: it goes on.
 func (a *ACPI) Reset() {
+	a.noteCarry()
 	a.status, a.enable, a.control = 0, 0, 0
 	a.gpeStatus, a.gpeEnable = 0, 0
 	a.update()
@@ -165,12 +161,13 @@ func (a *ACPI) StateVersion() uint16 { return 1 }
 
 // SaveState implements platform.Stateful.
 func (a *ACPI) SaveState(b []byte) []byte {
+	now := a.noteCarry()
 	b = binary.LittleEndian.AppendUint16(b, a.status)
 	b = binary.LittleEndian.AppendUint16(b, a.enable)
 	b = binary.LittleEndian.AppendUint16(b, a.control)
 	b = binary.LittleEndian.AppendUint16(b, a.gpeStatus)
 	b = binary.LittleEndian.AppendUint16(b, a.gpeEnable)
-	return binary.LittleEndian.AppendUint32(b, a.timer())
+	return binary.LittleEndian.AppendUint32(b, uint32(now))
 }
 
 // RestoreState implements platform.Stateful.
@@ -184,7 +181,8 @@ func (a *ACPI) RestoreState(_ uint16, b []byte) error {
 	if err := r.Done(); err != nil {
 		return err
 	}
-	a.status, a.enable, a.control, a.base, a.runs = status, enable, control, base, false
+	a.status, a.enable, a.control, a.base, a.runs = status, enable, control, uint64(base), false
+	a.carry.seen = a.base / halfTurn
 	a.gpeStatus, a.gpeEnable = gpeStatus, gpeEnable
 	return nil
 }
