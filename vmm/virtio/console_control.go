@@ -12,7 +12,7 @@ const (
 	controlName    = 7 // the name follows
 
 	controlSize = 8
-	maxControl  = controlSize + len(AgentPort)
+	maxControl  = controlSize + len(AgentPort) + 1
 )
 
 // Messages that are due to a port, in the order in which they are sent. There is at most one of each, so
@@ -96,7 +96,8 @@ func (c *Console) nextMessage() []byte {
 			m = binary.LittleEndian.AppendUint16(m, event)
 			m = binary.LittleEndian.AppendUint16(m, 1)
 			if bit == dueName {
-				m = append(m, AgentPort...)
+				// Linux needs no end mark. Windows' driver (vioserial) tells programs the name without its last byte.
+				m = append(append(m, AgentPort...), 0)
 			}
 			return m
 		}

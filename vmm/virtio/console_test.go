@@ -83,7 +83,7 @@ func TestAgentPort(t *testing.T) {
 	p.send(0, controlPort, 1)
 	p.expect("0 console", "0 open")
 	p.send(1, controlPort, 1)
-	p.expect("1 name "+AgentPort, "1 open")
+	p.expect("1 name "+AgentPort+"\x00", "1 open")
 
 	agent := func(r *rig, s string) (n int, open bool) {
 		r.Do(func() { n, open = r.console.AgentInput([]byte(s)), r.console.AgentOpen() })
@@ -165,7 +165,7 @@ func TestControlMessagesWait(t *testing.T) {
 		p.offer()
 	}
 	p.d.Queues[consoleControlRX].Kick()
-	p.expect("1 add", "0 console", "1 name "+AgentPort, "0 open", "1 open")
+	p.expect("1 add", "0 console", "1 name "+AgentPort+"\x00", "0 open", "1 open")
 
 	// A driver that knows of one port only is told nothing.
 	to.Do(func() { to.console.resetDevice() })
