@@ -20,6 +20,8 @@ const (
 	DefaultFreeze = 5 * time.Minute
 	// MaxFreeze is the longest that an order can say.
 	MaxFreeze = 24 * time.Hour
+	// windowsFreeze is when Windows lets programs write again by itself, though its agent goes on saying "frozen".
+	windowsFreeze = 10 * time.Second
 	// failedFreeze is when what a freeze without success has left frozen is thawed.
 	failedFreeze = time.Second
 	// freezeTold is how long a process may take to confirm the limit.
@@ -48,7 +50,7 @@ func (p *Process) Agent(ctx context.Context, command string, limit time.Duration
 	limited := p.Follows(link.OrderThaw) // until level 2: else nobody thaws them in time
 	switch {
 	case command == "freeze" && limited:
-		return p.freeze(ctx, limit, ask)
+		return p.freezeAsLongAsItCan(ctx, limit, ask)
 	case command == "thaw" && limited:
 		return p.thaw(ask)
 	}
@@ -70,6 +72,22 @@ func CheckFreeze(command string, limit time.Duration) error {
 
 func (p *Process) limitFreeze(d time.Duration) {
 	p.Give(link.Order{Kind: link.OrderThaw, ThawSeconds: d.Seconds()})
+}
+
+// freezeAsLongAsItCan is freeze, for no longer than the guest's system keeps it up.
+func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
+	answer, err := ask("info") // before: an agent that has frozen refuses it, as does an old one
+	if errors.Is(err, refusal.ErrUnreachable) {
+		return r, err
+	}
+	var system struct{ ID string }
+	windows := json.Unmarshal(answer, &system) == nil && system.ID == "mswindows"
+	// Windows' time begins when its programs have got ready, which may take longer than the freeze lasts.
+	if r, err = p.freeze(ctx, limit, ask); err == nil && windows && r.ThawsInMS > windowsFreeze.Milliseconds() {
+		p.limitFreeze(windowsFreeze)
+		r.ThawsInMS = windowsFreeze.Milliseconds()
+	}
+	return r, err
 }
 
 // freeze has the agent freeze the guest's file systems, for limit at most.

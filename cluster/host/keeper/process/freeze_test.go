@@ -117,6 +117,40 @@ func TestFreezeHasALimit(t *testing.T) {
 	}
 }
 
+// Windows ends a freeze after ten seconds. Nobody is promised more, and the time in which it gets ready does not count.
+func TestFreezeOfWindows(t *testing.T) {
+	const getsReady = 20 * time.Second
+	for name, c := range map[string]struct {
+		info        string // empty: refused
+		limit, want time.Duration
+	}{
+		"Windows":           {`{"id": "mswindows", "name": "Microsoft Windows"}`, 0, 10 * time.Second},
+		"Windows, for less": {`{"id": "mswindows"}`, getsReady + 3*time.Second, 3 * time.Second},
+		"Linux":             {`{"id": "debian"}`, 0, DefaultFreeze - getsReady},
+		"an old agent":      {"", 0, DefaultFreeze - getsReady},
+	} {
+		freezes(t, name, func(t *testing.T, p *Process) {
+			others, _ := frozen(t, p, false)
+			r, err := p.freezeAsLongAsItCan(t.Context(), c.limit, func(command string) (json.RawMessage, error) {
+				switch {
+				case command == "info" && c.info == "":
+					return nil, refusal.ErrRefused
+				case command == "info":
+					return json.RawMessage(c.info), nil
+				case command == "freeze":
+					time.Sleep(getsReady)
+				}
+				return others(command)
+			})
+			synctest.Wait()
+			told, ordered := time.Duration(r.ThawsInMS)*time.Millisecond, time.Until(p.frozenUntil())
+			if err != nil || told > c.want || told < c.want-time.Second || (ordered-told).Abs() > time.Millisecond {
+				t.Errorf("it is said to end in %v, and ends in %v, not in %v: %v", told, ordered, c.want, err)
+			}
+		})
+	}
+}
+
 func TestCheckFreeze(t *testing.T) {
 	for _, c := range []struct {
 		command string
