@@ -45,7 +45,7 @@ func (s *standing) do(ctx context.Context, ask func(), fn func(*vmm.Pause) error
 	case <-ctx.Done():
 	}
 	if !s.work.CompareAndSwap(&work, nil) {
-		<-done
+		return <-done // it has begun
 	}
 	return context.Cause(ctx)
 }
