@@ -40,6 +40,9 @@ func Receive(set *Set, conn *os.File) error {
 		case link.StreamMoment, link.StreamMemory:
 			err = set.takeMemory(h, data)
 		case link.StreamEnd:
+			if h.Offset > 0 { // a process of an earlier version does not say
+				set.date(time.Unix(h.Offset, 0))
+			}
 			if set.Past != nil {
 				set.Past()
 			}
