@@ -54,7 +54,7 @@ contents:
 overrides:
   deb:
     recommends: [ovmf, qemu-utils]
-    suggests: [fence-agents, redis-tools]
+    suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso]
   rpm:
     recommends: [edk2-ovmf, qemu-img]
     suggests: [fence-agents-all]

@@ -64,6 +64,15 @@ parts)
 	need rsyslogd rsyslog
 	need snmptrapd snmptrapd
 	[ -e /usr/lib/rsyslog/lmnsd_gtls.so ] || [ -e /usr/lib/x86_64-linux-gnu/rsyslog/lmnsd_gtls.so ] || missing="$missing rsyslog-gnutls"
+	# Phony disks of Windows: what puts drivers into them, and what reads these back.
+	need ntfscp ntfs-3g
+	need hivexregedit libwin-hivex-perl
+	need mcopy mtools
+	need xorriso xorriso
+	need sfdisk fdisk
+	need qemu-img qemu-utils
+	need fls sleuthkit
+	need reglookup reglookup
 	# Packages, and a Debian with systemd that they are installed on.
 	need lintian lintian
 	need mmdebstrap mmdebstrap

@@ -85,6 +85,7 @@ func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.
 
 func (p *program) diskImportCommand() *cobra.Command {
 	var o diskOptions
+	var iso string
 	cmd := p.diskJob("import IMAGE FILE", "Make a raw disk from an image",
 		`Make a raw disk from an image of another hypervisor, also a packed one (gzip, xz, zstd, bzip2) or a disk of an
 OVA. FILE appears only when it is whole. An import that broke off goes on where it was when the same command is
@@ -101,13 +102,18 @@ written something there that looks like another format.`, 2,
 			}
 			var i diskimage.Info
 			err := o.watched(cmd, func() (err error) {
-				i, err = diskimage.Import(cmd.Context(), args[0], args[1], o.image)
+				if iso != "" {
+					i, err = importWindows(cmd.Context(), iso, args[0], args[1], o.image)
+				} else {
+					i, err = diskimage.Import(cmd.Context(), args[0], args[1], o.image)
+				}
 				return err
 			})
 			return i, err
 		})
 	cmd.Flags().StringVar(&o.format, "format", "", "the image's format, where it is not to be recognized")
 	cmd.Flags().IntVar(&o.image.Number, "number", 0, "which disk of an OVA, counted from 0")
+	virtioWinFlag(cmd.Flags(), &iso)
 	o.force(cmd)
 	return cmd
 }

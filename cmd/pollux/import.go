@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/v2v/diskimage"
 	"github.com/pollux-ha/pollux/v2v/domain"
+	"github.com/pollux-ha/pollux/v2v/drivers"
 )
 
 // imported is what `guest import` answers with.
@@ -35,6 +36,8 @@ type importer struct {
 	macs    map[string]string
 	images  map[string]string
 	kernel  string
+	// virtioWin is an ISO with drivers.
+	virtioWin string
 	// identity is what the options say of it.
 	identity pact.Identity
 	// settings count where given says that the command line has them.
@@ -62,7 +65,7 @@ func (p *program) guestImportCommand() *cobra.Command {
   Proxmox                what "qm config NUMBER" prints, with copies of its disks beside it
 
 Its disks are read into raw disks on this host, on which the guest then starts first; the images stay as they are.
-Shut the machine down before.
+Shut the machine down before. Windows needs drivers for the guest's disks and network cards: --virtio-win puts them in.
 
 First comes a table of what the guest gets, and of all that is different there. --dry-run ends with that. It needs neither
 a daemon nor KVM, so it can be tried anywhere.
@@ -82,6 +85,7 @@ a daemon nor KVM, so it can be tried anywhere.
 	f.StringVar(&o.machine.Machine, "machine", "", "which machine, where the description has several")
 	f.StringVar(&o.machine.Configuration, "configuration", "", "which size of the machine, where an OVF offers several (otherwise its default)")
 	f.StringVar(&o.kernel, "kernel", "", "boot this kernel, with the description's initrd and command line, where there is no UEFI boot loader on the disk")
+	virtioWinFlag(f, &o.virtioWin)
 	o.settings.importFlags(f)
 	o.given = f.Changed
 	identityFlags(f, &o.identity)
@@ -152,7 +156,10 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		return err
 	}
 	warn(cmd, g.Warnings)
-	return p.write(cmd.OutOrStdout(), &imported{Guest: g, Left: move.left}, func(w io.Writer) { fmt.Fprintln(w, describeGuest(g)) })
+	return p.write(cmd.OutOrStdout(), &imported{Guest: g, Left: append(move.left, move.done...)}, func(w io.Writer) {
+		showLeft(w, "DRIVERS", move.done)
+		fmt.Fprintln(w, describeGuest(g))
+	})
 }
 
 // configure reads the host's configuration. A dry run does without, where nobody has named one.
@@ -290,6 +297,14 @@ func importDisks(ctx context.Context, dir string, m *move, possible func() error
 	if err := diskimage.Fits(ctx, dir, some); err != nil {
 		return nil, err
 	}
+	var medium *drivers.Medium
+	var change *drivers.Change
+	if m.virtioWin != "" {
+		if medium, err = drivers.Open(ctx, m.virtioWin); err != nil {
+			return nil, err
+		}
+		defer medium.Close()
+	}
 	ready := make([]*diskimage.Prepared, len(images))
 	defer func() {
 		for _, d := range ready {
@@ -302,9 +317,17 @@ func importDisks(ctx context.Context, dir string, m *move, possible func() error
 		if images[i].Image != "" {
 			ready[i], err = importDisk(ctx, i, images[i])
 		}
+		if i == 0 && medium != nil && err == nil { // a refusal need not wait for the other disks
+			if change, err = medium.Prepare(ctx, ready[0].Disk()); err != nil {
+				err = fmt.Errorf("disk 0: %w", err)
+			}
+		}
 	}
 	if err == nil {
 		err = possible()
+	}
+	if err == nil && change != nil {
+		m.done, err = change.Told, ready[0].Change(change.Apply)
 	}
 	if err != nil {
 		if slices.ContainsFunc(ready, (*diskimage.Prepared).Stays) {

@@ -72,6 +72,15 @@ func isHyperV(path string) bool {
 	return slices.Contains([]string{".vmcx", ".vmrs", ".vmgs"}, strings.ToLower(filepath.Ext(path)))
 }
 
+// diskStep is the command that imports one of a machine's disks.
+func (o *importer) diskStep(number int, image, target string) string {
+	words := []string{"pollux", "disk", "import", image, target}
+	if number == 0 && o.virtioWin != "" {
+		words = append(words, "--virtio-win", o.virtioWin)
+	}
+	return plain.Shell(words...)
+}
+
 // withoutHyperV says how a machine moves in whose description only Hyper-V can read. Its disks lie beside it, or in a folder beside its own.
 func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 	to := config.Config{}.WithDefaults()
@@ -86,7 +95,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 			disks, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(path)), dir, kind)) // an error is one of the pattern
 			for _, d := range disks {
 				target := filepath.Join(to.GuestDir(name), fmt.Sprintf("disk%d.raw", len(steps)))
-				steps = append(steps, plain.Shell("pollux", "disk", "import", d, target))
+				steps = append(steps, o.diskStep(len(steps), d, target))
 				size := "SIZE"
 				if i, err := diskimage.Look(ctx, d, ""); err == nil {
 					size = fmt.Sprint(i.SizeBytes)
@@ -99,7 +108,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		}
 	}
 	if len(steps) == 0 {
-		steps = []string{plain.Shell("pollux", "disk", "import", "DISK.vhdx", filepath.Join(to.GuestDir(name), "disk0.raw"))}
+		steps = []string{o.diskStep(0, "DISK.vhdx", filepath.Join(to.GuestDir(name), "disk0.raw"))}
 		create = append(create, "--disk", "size=SIZE")
 	}
 	steps = append(steps, plain.Shell(append(create, "--net", "bridge=BRIDGE,mac=ADDRESS")...))

@@ -28,6 +28,9 @@ type move struct {
 	// manifest may be a file with the digests of the images; empty: there is none beside them.
 	manifest string
 	left     []domain.Left
+	// virtioWin is the ISO whose drivers the first disk gets; empty: none. done is what came of that.
+	virtioWin string
+	done      []domain.Left
 	// refused is why the guest would never boot. A dry run only tells it.
 	refused error
 }
@@ -67,6 +70,9 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 		return nil, err
 	}
 	m.refused = m.planBoot(ctx)
+	if err := m.planDrivers(o.virtioWin); err != nil {
+		return nil, err
+	}
 	for i, n := range d.Nets {
 		if err := o.planNet(m, i, n); err != nil {
 			return nil, fmt.Errorf("network card %d: %w", i, err)
@@ -316,14 +322,20 @@ func (m *move) show(w io.Writer, name string) {
 		}
 		table(w, rows)
 	}
-	if len(m.left) > 0 {
-		fmt.Fprintln(w)
-		rows := [][]string{{"DIFFERENT OR LEFT OUT", "WHAT IT MEANS"}}
-		for _, l := range merged(m.left) {
-			rows = append(rows, []string{l.What, l.Why})
-		}
-		table(w, rows)
+	fmt.Fprintln(w)
+	showLeft(w, "DIFFERENT OR LEFT OUT", m.left)
+}
+
+// showLeft prints a table and an empty line, if there is something to tell.
+func showLeft(w io.Writer, title string, left []domain.Left) {
+	if len(left) == 0 {
+		return
 	}
+	rows := [][]string{{title, "WHAT IT MEANS"}}
+	for _, l := range merged(left) {
+		rows = append(rows, []string{l.What, l.Why})
+	}
+	table(w, rows)
 	fmt.Fprintln(w)
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -171,6 +172,30 @@ func (p *Prepared) enter(image string, format Format) error {
 	p.from.Close()
 	p.from = inside
 	return nil
+}
+
+// Disk is what has been read.
+func (p *Prepared) Disk() *io.SectionReader { return io.NewSectionReader(p.to.disk, 0, p.to.size) }
+
+// Change lets write alter the disk. It is no copy of its image then, so no later Prepare goes on with it.
+func (p *Prepared) Change(write func(io.WriterAt) error) error {
+	if !p.to.isDevice() {
+		if err := p.to.forget(); err != nil {
+			return err
+		}
+	}
+	return write(p.to.disk)
+}
+
+// Abandon adds to the reason for which the disk is not committed what becomes of it.
+func (p *Prepared) Abandon(why error) error {
+	switch {
+	case p.to.isDevice():
+		return fmt.Errorf("%w. %s has the disk as it is in the image", why, p.path)
+	case p.Stays():
+		return fmt.Errorf("%w. The disk stays in %s for another attempt with this image", why, p.to.dir)
+	}
+	return why
 }
 
 // Commit gives the disk its name.

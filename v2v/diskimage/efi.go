@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
@@ -84,33 +85,11 @@ func findBoot(head []byte) Boot {
 	if blockfile.IsZero(head) {
 		return BootsEmpty
 	}
-	for _, sector := range []int{SectorBytes, 4096} {
-		if len(head) < 2*sector || string(head[sector:][:8]) != "EFI PART" {
-			continue
-		}
-		h := head[sector:]
-		at, entries, each := le.Uint64(h[72:]), le.Uint32(h[80:]), uint64(le.Uint32(h[84:]))
-		if each < 128 || at > uint64(len(head)/sector) {
-			return BootsNoEFI
-		}
-		for e := at * uint64(sector); entries > 0 && e+each <= uint64(len(head)); e, entries = e+each, entries-1 {
-			if string(head[e:][:16]) == efiPartition {
-				return BootsEFI
-			}
-		}
-		return BootsNoEFI
+	if slices.ContainsFunc(partitions(head), func(p Partition) bool { return p.Use == ForEFI }) {
+		return BootsEFI
 	}
-	if len(head) < SectorBytes || head[510] != 0x55 || head[511] != 0xaa {
-		return BootsNoEFI
-	}
-	if lastPartition(head[:SectorBytes]) == 0 && (string(head[54:57]) == "FAT" || string(head[82:85]) == "FAT") {
+	if hasBootSector(head) && lastPartition(head[:SectorBytes]) == 0 && (string(head[54:57]) == "FAT" || string(head[82:85]) == "FAT") {
 		return BootsEFI // a file system without a partition around it, as on a stick
-	}
-	for at := 446; at < 510; at += 16 {
-		switch head[at+4] {
-		case 0xef, 0x01, 0x04, 0x06, 0x0b, 0x0c, 0x0e: // UEFI reads every FAT
-			return BootsEFI
-		}
 	}
 	return BootsNoEFI
 }

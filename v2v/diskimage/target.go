@@ -134,15 +134,10 @@ func (t *target) begin(of string) error {
 
 // anew begins with an empty disk.
 func (t *target) anew() (err error) {
-	t.note.Done = 0
 	if t.disk != nil {
 		t.disk.Close()
 	}
-	// The note goes first, and for good: after a loss of power it would speak of another disk.
-	if err := remove(filepath.Join(t.dir, noteName)); err != nil {
-		return err
-	}
-	if err := durable.SyncDir(t.dir); err != nil {
+	if err := t.forget(); err != nil {
 		return err
 	}
 	if err := errors.Join(remove(filepath.Join(t.dir, diskName)), remove(filepath.Join(t.dir, packedName))); err != nil {
@@ -150,6 +145,15 @@ func (t *target) anew() (err error) {
 	}
 	t.disk, err = os.OpenFile(filepath.Join(t.dir, diskName), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	return err
+}
+
+// forget removes the note before its disk is changed, and for good: after a loss of power it would speak of another disk.
+func (t *target) forget() error {
+	t.note.Done = 0
+	if err := remove(filepath.Join(t.dir, noteName)); err != nil {
+		return err
+	}
+	return durable.SyncDir(t.dir)
 }
 
 // remove removes a file that may not be there.

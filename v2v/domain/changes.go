@@ -34,8 +34,8 @@ var (
 	}
 	diskDriver = Change{
 		What: "disk driver",
-		Windows: "the guest sees virtio disks. Without their driver, viostor, Windows stops while it boots (INACCESSIBLE_BOOT_DEVICE). virt-v2v puts it in: " +
-			"`VIRTIO_WIN=virtio-win.iso virt-v2v -i vmx FILE -o local -os FOLDER`, or with `-i ova` or `-i libvirtxml`. Then import what it writes",
+		Windows: "the guest sees virtio disks. Without their driver, viostor, Windows stops while it boots (INACCESSIBLE_BOOT_DEVICE). " +
+			"`--virtio-win virtio-win.iso` puts it in, together with the network card's",
 		Linux: "the guest sees virtio disks. virtio_blk must be in the initial RAM disk, and /dev/sda becomes /dev/vda: name file systems by UUID in /etc/fstab",
 	}
 	moreDisks = Change{
@@ -83,6 +83,11 @@ func Changes() []Change {
 
 // BootAdvice says what becomes of a machine that boots through a BIOS.
 func BootAdvice(system string) string { return biosBoot.in(system) }
+
+// WithDiskDriver is what is left of a list where Windows is given its disk driver.
+func WithDiskDriver(left []Left) []Left {
+	return slices.DeleteFunc(left, func(l Left) bool { return strings.Contains(l.Why, diskDriver.Windows) })
+}
 
 // in is what a change means in a system. Where nobody knows which one the machine has, it is told for both.
 func (c Change) in(system string) string {

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/pollux-ha/pollux/v2v/diskimage"
+	"github.com/pollux-ha/pollux/v2v/domain"
+	"github.com/pollux-ha/pollux/v2v/drivers"
+)
+
+func virtioWinFlag(f *pflag.FlagSet, iso *string) {
+	f.StringVar(iso, "virtio-win", "", "ISO of virtio-win: put its disk and network drivers into the Windows that is imported")
+}
+
+// planDrivers has the first disk get drivers from an ISO, if one is named.
+func (m *move) planDrivers(iso string) error {
+	if iso == "" {
+		return nil
+	}
+	if len(m.images) == 0 || m.images[0].source == "" {
+		return usagef("--virtio-win: the machine's first disk has no image, so there is no Windows to put drivers into")
+	}
+	if err := drivers.Check(iso); err != nil {
+		return fmt.Errorf("--virtio-win: %w", err)
+	}
+	m.virtioWin, m.left = iso, domain.WithDiskDriver(m.left)
+	m.leave("drivers", "those of %s are put into the disk %s when it has been read. Only then does it show whether its Windows takes them", iso, m.images[0].name)
+	return nil
+}
+
+// importWindows is diskimage.Import for a disk that gets the drivers of an ISO.
+func importWindows(ctx context.Context, iso, image, path string, o diskimage.Options) (i diskimage.Info, err error) {
+	medium, err := drivers.Open(ctx, iso)
+	if err != nil {
+		return i, err
+	}
+	defer medium.Close()
+	d, err := diskimage.Prepare(ctx, image, path, o)
+	if err != nil {
+		return i, err
+	}
+	defer d.Close()
+	change, err := medium.Prepare(ctx, d.Disk())
+	if err != nil {
+		return i, d.Abandon(fmt.Errorf("%s: %w", image, err))
+	}
+	if err := d.Change(change.Apply); err != nil {
+		return i, err
+	}
+	i, err = d.Commit()
+	for _, l := range change.Told {
+		i.Notes = append(i.Notes, l.What+": "+l.Why+".")
+	}
+	return i, err
+}
