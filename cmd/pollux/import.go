@@ -112,6 +112,9 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 			return usagef("--memory %s: %w", o.settings.memory, err)
 		}
 	}
+	if o.virtioWin != "" {
+		o.machine.System = domain.Windows
+	}
 	d, archive, err := readDomain(path, o.machine)
 	if err != nil {
 		return err

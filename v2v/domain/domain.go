@@ -126,6 +126,8 @@ type Options struct {
 	Configuration string // the name of one of the sizes that an OVF offers; empty: the default one
 	// MemoryBytes is what the machine has where the description does not say it.
 	MemoryBytes uint64
+	// System is Windows where that is known to run in the machine, whatever the description says.
+	System string
 }
 
 // Parse reads a description of any kind.
@@ -134,7 +136,7 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Domain{CPUs: 1}
+	d := &Domain{CPUs: 1, System: o.System}
 	if guessed != "" {
 		d.leave("the text's encoding", "it is not UTF-8 and names no other: it is read as %s; check names with other letters than a to z", guessed)
 	}

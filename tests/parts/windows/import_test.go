@@ -320,7 +320,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// A machine of VMware's becomes a guest, after one attempt with an ISO that is too old. Its disk can be imported once more.
+// A machine of VMware's, whose description does not know its system, becomes a guest, after one attempt with an ISO that is too old. Its disk can be imported once more.
 func TestAMachineMovesIn(t *testing.T) {
 	need(t)
 	dir, err := os.MkdirTemp("", "px") // short: sockets have short paths
@@ -336,7 +336,7 @@ func TestAMachineMovesIn(t *testing.T) {
 	patch(t, system, recoveryAt*512+3, []byte("-FVE-FS-"))
 	run(t, "", "qemu-img", "convert", "-f", "raw", "-O", "vmdk", system, dir+"/system.vmdk")
 	run(t, "", "qemu-img", "convert", "-f", "raw", "-O", "vmdk", data, dir+"/data.vmdk")
-	vmx := put(t, dir+"/ehr.vmx", `guestOS = "windows2022srvNext-64"
+	vmx := put(t, dir+"/ehr.vmx", `guestOS = "other-64"
 memSize = "256"
 firmware = "efi"
 scsi0:0.present = "1"
@@ -359,12 +359,16 @@ scsi0:1.fileName = "data.vmdk"
 	if said, code := move(medium, "--dry-run"); code != 0 || !strings.Contains(said, "are put into the disk scsi0:0") || strings.Contains(said, "INACCESSIBLE_BOOT_DEVICE") {
 		t.Errorf("a dry run, exit code %d: %s", code, said)
 	}
-	said, code := move(iso(t, "2k22"))
+	if said, _ := move(medium, "--dry-run", "-o", "json"); !strings.Contains(said, `"hyperv": true`) || !strings.Contains(said, `"clock": "localtime"`) {
+		t.Errorf("the guest would be none for Windows: %s", said)
+	}
+	const anyHost = "--os=other" // not every KVM has Hyper-V's interface
+	said, code := move(iso(t, "2k22"), anyHost)
 	left, _ := filepath.Glob(disks + "*")
 	if _, missing := pollux(t, "guest", "show", "ehr"); code != 1 || !strings.Contains(said, "no driver netkvm for Windows Server 2025") || missing == 0 || !slices.Equal(left, []string{disks + ".disk0.raw.import"}) {
 		t.Fatalf("with an old ISO, exit code %d, and there is %v: %s", code, left, said)
 	}
-	if said, code := move(medium); code != 0 || !regexp.MustCompile(`DRIVERS .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(said) {
+	if said, code := move(medium, anyHost); code != 0 || !regexp.MustCompile(`DRIVERS .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(said) {
 		t.Fatalf("exit code %d: %s", code, said)
 	}
 	run(t, "", program, "guest", "show", "ehr")
