@@ -160,7 +160,7 @@ func tellEvent(e *console.Event) string {
 		if is && (text == "" || slices.Contains(sentences, k)) || summed && slices.Contains([]string{"count", "first", "last"}, k) {
 			continue
 		}
-		rest = append(rest, plain.Text(k)+"="+plain.Text(shortened(value(e.Detail[k]))))
+		rest = append(rest, plain.Text(k)+"="+plain.Text(shortened(plain.Value(e.Detail[k]))))
 	}
 	return strings.TrimSpace(strings.Join(said, ": ") + " " + strings.Join(rest, " "))
 }
@@ -172,14 +172,6 @@ func shortened(text string) string {
 		return string(runes[:most]) + "…"
 	}
 	return text
-}
-
-// value is what a detail says. Numbers are whole, as far as they are.
-func value(v any) string {
-	if n, is := v.(float64); is {
-		return strconv.FormatFloat(n, 'f', -1, 64)
-	}
-	return fmt.Sprint(v)
 }
 
 // export sends all events that are wanted, as a table for spreadsheets or as they stand in the log.

@@ -107,7 +107,7 @@ func eventRow(e *console.Event) string {
 	}
 	slices.Sort(keys)
 	for _, k := range keys {
-		fmt.Fprintf(&b, " %s=%s", word(k), word(fmt.Sprint(e.Detail[k])))
+		fmt.Fprintf(&b, " %s=%s", word(k), word(plain.Value(e.Detail[k])))
 	}
 	return strings.TrimRight(b.String(), " ")
 }

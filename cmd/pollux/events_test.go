@@ -106,3 +106,15 @@ func TestMoment(t *testing.T) {
 		}
 	}
 }
+
+func TestNumbersOfEventsHaveAllTheirDigits(t *testing.T) {
+	line := `{"kind":"guest-backup","detail":{"bytes":420000000,"how":{"room_bytes":33554432,"sizes":[10737418240,1]},"seconds":0.00002,"whole":true}}`
+	var out strings.Builder
+	table := formatTable
+	if err := (&eventFormat{output: &table}).writer(&out)([]byte(line)); err != nil {
+		t.Fatal(err)
+	}
+	if want := ` bytes=420000000 how="map[room_bytes:33554432 sizes:[10737418240 1]]" seconds=0.00002 whole=true` + "\n"; !strings.HasSuffix(out.String(), want) {
+		t.Errorf("%s; want%s", &out, want)
+	}
+}
