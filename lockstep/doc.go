@@ -7,6 +7,7 @@
 //	epochs   when the vCPUs stop, to be captured or to stand still
 //	outbox   which output leaves when, and in which order
 //	links    which link between the hosts a stream takes
+//	flows    whether a second copy that runs says the same; only drills ask that
 //
 // Around them are parts with a narrow task each:
 //

@@ -1,0 +1,49 @@
+package flows
+
+import "fmt"
+
+// Kind is why a comparison is over.
+type Kind uint8
+
+const (
+	// Content is other bytes in the same place.
+	Content Kind = iota + 1
+	// Ending is a connection that one side closes or resets where the other does something else.
+	Ending
+	// OnlyGuest and OnlyCopy are something that the other side has not said in time.
+	OnlyGuest
+	OnlyCopy
+	// TooMuch and TooMany are the Limits of bytes and of flows. They say nothing of the guest.
+	TooMuch
+	TooMany
+)
+
+// Verdict is why a comparison is over.
+type Verdict struct {
+	Kind Kind
+	UDP  bool
+	Port uint16 // of the service, on whichever machine that is
+}
+
+// Differs reports that the copies have said different things.
+func (v Verdict) Differs() bool { return v.Kind < TooMuch }
+
+var kindWords = map[Kind]string{
+	Content:   "the content of an answer",
+	Ending:    "where a connection ends",
+	OnlyGuest: "only the guest has sent something",
+	OnlyCopy:  "only its copy has sent something",
+	TooMuch:   "one copy has said more ahead of the other than can be kept",
+	TooMany:   "the guest has had more connections than can be followed",
+}
+
+// String is for people.
+func (v Verdict) String() string {
+	switch {
+	case !v.Differs():
+		return kindWords[v.Kind]
+	case v.UDP:
+		return fmt.Sprintf("UDP port %d: %s", v.Port, kindWords[v.Kind])
+	}
+	return fmt.Sprintf("port %d: %s", v.Port, kindWords[v.Kind])
+}
