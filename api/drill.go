@@ -60,4 +60,9 @@ func (e *exposition) drills(guest string, s *drill.Status) {
 		e.gauge("pollux_guest_drill_passed_timestamp_seconds", float64(s.Passed.Unix()), guest)
 		e.gauge("pollux_guest_drill_answer_seconds", s.AnswerSeconds, guest)
 	}
+	if c := s.Last.Compared(); c != nil {
+		e.gauge("pollux_guest_drill_same_seconds", c.Seconds, guest, c.Outcome)
+		e.gauge("pollux_guest_drill_same_answers", float64(c.Answers), guest, c.Outcome)
+		e.gauge("pollux_guest_drill_same_bytes", float64(c.Bytes), guest, c.Outcome)
+	}
 }

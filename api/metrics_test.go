@@ -58,7 +58,7 @@ func crowd(guests int) view {
 		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}
 		v.status.Guests[i].Snapshots = []console.Snapshot{{Host: "b", Bytes: 100}, {Host: "b", Bytes: 23}}
 		v.status.Guests[i].DiskJobs = []console.DiskJob{{Kind: "clone", Bytes: 1, OfBytes: 2}}
-		v.status.Guests[i].Drill = &drill.Status{Record: drill.Record{Last: &drill.Result{State: drill.Failed}, Passed: time.Unix(3000, 0), AnswerSeconds: 0.5}}
+		v.status.Guests[i].Drill = &drill.Status{Record: drill.Record{Last: &drill.Result{State: drill.Failed, Comparison: &link.Comparison{Outcome: link.Different, Seconds: 1.5, Answers: 7, Bytes: 90}}, Passed: time.Unix(3000, 0), AnswerSeconds: 0.5}}
 		v.Readiness.Guests = append(v.Readiness.Guests, readiness.Guest{Name: name, Ready: true, Percent: &percent})
 	}
 	return v
@@ -98,6 +98,9 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_drill_state{guest="guest-1",state="failed"} 1`,
 		`pollux_guest_drill_passed_timestamp_seconds{guest="guest-1"} 3000`,
 		`pollux_guest_drill_answer_seconds{guest="guest-1"} 0.5`,
+		`pollux_guest_drill_same_seconds{guest="guest-1",outcome="different"} 1.5`,
+		`pollux_guest_drill_same_answers{guest="guest-1",outcome="different"} 7`,
+		`pollux_guest_drill_same_bytes{guest="guest-1",outcome="different"} 90`,
 		`pollux_alarms{code="guest-down",severity="act",guest="db",host=""} 2`,
 		`pollux_cluster_safe 0`,
 		`pollux_member_alive{member="w",role="witness"} 0`,

@@ -61,6 +61,7 @@ var seen = map[string]string{
 		health.Reason: Code Host Remedy Text
 		link.DiskHealth: Reason
 		link.Backup: Error Note Path
+		link.Comparison: Outcome Reason
 		link.Dump: Error Path
 		link.Fact: Cause Host Kind Text
 		link.Freeze: Why

@@ -56,7 +56,7 @@ const (
 	BackupPlan Kind = "backup-plan"
 	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
 	SiteCopy Kind = "site-copy"
-	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, and answer_seconds or reason.
+	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, answer_seconds or reason, and what has come of its comparison.
 	Drill Kind = "drill"
 )
 

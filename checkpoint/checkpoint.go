@@ -100,6 +100,18 @@ type DiskDigests struct {
 // of epochs after the one it goes on from, so that no client has to retransmit.
 type Received struct{ Frames []Frame }
 
+// MaxReceivedBytes is how much of such frames waits at the primary to be forwarded in one message. It drops further ones, which their senders repeat.
+const MaxReceivedBytes = 1 << 20
+
+// Full reports that the primary may have dropped a frame for lack of room in the message.
+func (m *Received) Full() bool {
+	bytes := 0
+	for _, f := range m.Frames {
+		bytes += len(f.Data)
+	}
+	return bytes+MaxFrameBytes > MaxReceivedBytes
+}
+
 // Goodbye announces an orderly end, so that nobody takes it for a fault.
 type Goodbye struct{ Reason string }
 

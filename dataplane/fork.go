@@ -31,6 +31,8 @@ type forkProcess struct {
 	end   context.CancelCauseFunc
 	state link.ForkState
 	told  chan link.ForkState
+	// replay is the machine's output if its answers are compared, and nil otherwise.
+	replay *replay
 }
 
 // Fork runs a fork of a replica (link.ForkCommand) until the daemon closes in, or the fork can't go on. The process has to end then.
@@ -90,7 +92,11 @@ func (p *forkProcess) run(origin *os.File) error {
 	}
 	// As in a takeover. So the VM generation ID stays, too: another one would have a domain controller wait for its partners.
 	if err = m.LoadState(f.State); err == nil {
-		m.AdvanceClock(fencing.Boot() - f.Arrived)
+		if p.replay != nil {
+			p.replay.begin()
+		} else {
+			m.AdvanceClock(fencing.Boot() - f.Arrived)
+		}
 		err = m.Start()
 	}
 	if err != nil && f.Err() == nil {
@@ -98,6 +104,14 @@ func (p *forkProcess) run(origin *os.File) error {
 	}
 	p.state.Runs = err == nil
 	p.told <- p.state
+	if p.replay != nil && p.state.Runs {
+		tell := func(c link.Comparison) {
+			p.state.Comparison = c
+			p.told <- p.state
+		}
+		tell(p.replay.run(p.cfg.Limits.Compare, f.Passages(), m.Offer, tell))
+		return errors.New("the comparison is over")
+	}
 	<-f.Done()
 	return f.Err()
 }
@@ -129,11 +143,14 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := wireFork(p.cfg); err != nil {
-		return nil, err
-	}
 	wire := &forkWire{}
 	c.Output, c.Drive = wire, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
+	if p.cfg.Limits.Compare > 0 { // its taps stay switched off
+		p.replay = newReplay()
+		c.Output = p.replay
+	} else if err := wireFork(p.cfg); err != nil {
+		return nil, err
+	}
 	c.OnPower = func(e platform.PowerEvent) { p.end(brokenError{fmt.Errorf("the guest has stopped (%v)", e)}) }
 	c.OnFault = func(err error) { p.end(err) }
 	c.OnMemoryFault = func(vmm.MemoryFault) { p.end(errors.New("a page of the fork's own memory is damaged")) }

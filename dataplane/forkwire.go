@@ -51,6 +51,7 @@ func wireFork(c link.ForkConfig) error {
 
 // forkWire takes what leaves a fork's machine. Frames go to its taps, and the rest nowhere.
 type forkWire struct {
+	unheard
 	machine *vmm.Machine
 	frame   []byte // the device lock guards it
 }
@@ -60,10 +61,13 @@ func (w *forkWire) Transmit(nic int, frame []byte) {
 	_ = w.machine.Emit(nic, w.frame) // lost, as on any network
 }
 
-func (*forkWire) Console([]byte)                     {}
-func (*forkWire) Agent([]byte)                       {}
-func (*forkWire) DiskWritten(int, int64, []byte)     {}
-func (*forkWire) DiskZeroed(int, int64, int64, bool) {}
+// unheard drops the output of a fork that is no frame.
+type unheard struct{}
+
+func (unheard) Console([]byte)                     {}
+func (unheard) Agent([]byte)                       {}
+func (unheard) DiskWritten(int, int64, []byte)     {}
+func (unheard) DiskZeroed(int, int64, int64, bool) {}
 
 // toNeighbour addresses a frame that is for one station to the tap. The guest remembers the hardware addresses of its real neighbours, and probes
 // come from the IP address of one of them.

@@ -25,6 +25,9 @@ func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)
 	ram := p.machine.RAM()
 	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store.Readers(), limits.RoomBytes)
+	if limits.Compare > 0 {
+		o.Follow()
+	}
 	p.roles.Side().Fork(o)
 	p.watchers.Go(func() {
 		defer cancel()

@@ -65,5 +65,6 @@ func (x *session) beginFork(o *fork.Origin) {
 		s.fork.CompareAndSwap(o, nil)
 	case !o.Begun() && x.whole && len(i.lost) == 0:
 		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived}, s.cfg.Disks.Freeze(o.KeepBlocks))
+		x.beginTraffic(o.Traffic())
 	}
 }

@@ -32,6 +32,8 @@ type Image struct {
 
 	lost                       []uint32 // pages of the memory that are of no use
 	resendBytes, receivedBytes int
+	// missing is the newest epoch of which Received may lack frames.
+	missing pact.Epoch
 }
 
 // advance makes s the epoch of the image.
@@ -64,12 +66,19 @@ func (i *Image) Hold(frames []checkpoint.Frame) {
 // received keeps frames for the case of a takeover. Beyond the bound they are dropped, as a network may.
 func (i *Image) received(frames []checkpoint.Frame) {
 	for _, f := range frames {
-		if f.Epoch > i.Epoch && i.receivedBytes+len(f.Data) <= resendBytes {
+		switch {
+		case f.Epoch <= i.Epoch:
+		case i.receivedBytes+len(f.Data) > resendBytes:
+			i.miss()
+		default:
 			i.Received = append(i.Received, f)
 			i.receivedBytes += len(f.Data)
 		}
 	}
 }
+
+// miss notes that frames which the guest has received until now are not all here. The primary is fewer than resendEpochs ahead.
+func (i *Image) miss() { i.missing = i.Epoch + resendEpochs }
 
 // trim drops the first n frames without keeping their memory.
 func trim(f []checkpoint.Frame, n int) []checkpoint.Frame {

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/replica/journal"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/courtesy"
@@ -323,6 +324,7 @@ func (x *session) welcome(a core.Welcome) error {
 	}
 	if a.Last != 0 {
 		x.whole = x.hello.Resume
+		x.missFrames()
 		x.reader.Expect(a.Last, s.image.Digest)
 		for _, p := range s.image.lost {
 			x.reader.Lose(p)
@@ -348,7 +350,7 @@ func (x *session) take(m checkpoint.Message) error {
 	case *checkpoint.HigherTerm:
 		x.heard(m.Term)
 	case *checkpoint.Received:
-		x.s.image.received(m.Frames)
+		x.received(m)
 	case *checkpoint.PagesWanted:
 		return x.copies(m)
 	case *checkpoint.PageSums:
@@ -421,6 +423,7 @@ func (x *session) epoch(e *checkpoint.Staged) error {
 	}
 	s.image.advance(e, s.cfg.Clock())
 	s.cfg.Disks.Commit(r, e.Term, e.Number, syncing)
+	x.tellFork(fork.Sent, e.Frames)
 	e.Release()
 	x.whole = !syncing
 	if forked != nil {

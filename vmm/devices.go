@@ -211,13 +211,16 @@ func (m *Machine) Emit(nic int, frame []byte) error {
 
 // Inject gives the guest a frame, with its header, as if its NIC had received it. A frame for which it has
 // no room, or that makes no sense, is dropped.
-func (m *Machine) Inject(nic int, frame []byte) {
+func (m *Machine) Inject(nic int, frame []byte) { m.Offer(nic, frame) }
+
+// Offer is Inject for whoever tries again: it reports whether the guest has got the frame.
+func (m *Machine) Offer(nic int, frame []byte) bool {
 	if nic < 0 || nic >= len(m.devices.nets) {
-		return
+		return false
 	}
 	m.Lock()
 	defer m.Unlock()
-	m.devices.nets[nic].Inject(frame)
+	return m.devices.nets[nic].Inject(frame)
 }
 
 // OnReceive sets who hears of received frames, with their headers and the device lock held; nil for nobody. In a stay

@@ -47,11 +47,14 @@ var drillFields = []guestField{
 	{Name: "room_bytes", Label: "Room for what is written meanwhile, in MiB", Zero: "a quarter of its memory, at least 256", Now: func(g *console.Guest) string {
 		return strconv.FormatInt(g.Drill.Usual().RoomBytes>>20, 10)
 	}},
+	{Name: "compare_seconds", Label: "Seconds for which a fork's answers are compared with the guest's", Zero: "they are not", Now: func(g *console.Guest) string {
+		return strconv.FormatInt(g.Drill.Usual().CompareSeconds, 10)
+	}},
 }
 
 func drillBody(_ *console.Guest, q url.Values) (map[string]any, error) {
 	body := map[string]any{"address": strings.TrimSpace(q.Get("address")), "from": strings.TrimSpace(q.Get("from")), "probes": strings.Fields(q.Get("probes"))}
-	for name, unit := range map[string]float64{"card": 1, "timeout_seconds": 1, "room_bytes": 1 << 20} {
+	for name, unit := range map[string]float64{"card": 1, "timeout_seconds": 1, "room_bytes": 1 << 20, "compare_seconds": 1} {
 		n, err := measure(url.Values{name: {cmp.Or(q.Get(name), "0")}}, name, unit)
 		if err != nil {
 			return body, err

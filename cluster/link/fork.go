@@ -24,6 +24,8 @@ type ForkLimits struct {
 	// RoomBytes is how much the replica keeps for it, and also how much it may write to its own disks.
 	RoomBytes int64         `json:"room_bytes"`
 	Time      time.Duration `json:"time_ns"`
+	// Compare is for how long the fork gets the frames that the guest gets, and their answers are compared. Such a fork has no network. 0: it does not.
+	Compare time.Duration `json:"compare_ns,omitempty"`
 }
 
 // ForkConfig is all that a fork's process is told.
@@ -46,6 +48,7 @@ type ForkState struct {
 	Confinement string     `json:"confinement,omitempty"` // as in Status
 	Copied      int        `json:"copied,omitempty"`      // of its memory, in percent
 	Runs        bool       `json:"runs,omitempty"`
+	Comparison  Comparison `json:"comparison,omitzero"`
 	// Over says why it has ended, and Broken that this was the guest's doing, or that of its state.
 	Over   string `json:"over,omitempty"`
 	Broken bool   `json:"broken,omitempty"`

@@ -29,13 +29,14 @@ const noSchedule = "off"
 type drillOptions struct {
 	given          console.Drill
 	timeout        time.Duration
+	compare        time.Duration
 	room           string
 	schedule, zone string
 	stop, dryRun   bool
 }
 
 // drillFlags say what a drill does.
-var drillFlags = []string{"address", "probe", "card", "from", "timeout", "room"}
+var drillFlags = []string{"address", "probe", "card", "from", "timeout", "room", "compare"}
 
 func (p *program) guestDrillCommand() *cobra.Command {
 	var o drillOptions
@@ -48,6 +49,9 @@ protected, and nothing that the fork does reaches it or its clients. A takeover 
 A probe is ` + drill.ProbeForms + `. A command is one that the host of the replica
 has under [drills.commands] in its configuration. Without --address and --probe the drill is like those of the guest's
 plan, or else like its last one. With --schedule it is not run now, but at these times.
+
+With --compare a second fork follows the probes. It gets the frames that the running guest gets, and the report says for
+how long both have answered the same. A difference does not fail the drill.
 
 The exit code is 0 if the drill has passed, 12 if it has failed, and 13 if it was broken off.`,
 		Args:              cobra.ExactArgs(1),
@@ -72,6 +76,7 @@ The exit code is 0 if the drill has passed, 12 if it has failed, and 13 if it wa
 	f.StringVar(&o.given.From, "from", "", "the address in that network from which probes come (its first one)")
 	f.DurationVar(&o.timeout, "timeout", drill.DefaultTimeout, "how long the drill may take")
 	f.StringVar(&o.room, "room", "", "how much the guest, and the fork, may write meanwhile (a quarter of its memory, at least 256M)")
+	f.DurationVar(&o.compare, "compare", 0, "for how long the answers of a fork are compared with the guest's, like 30s (0: not at all)")
 	f.StringVar(&o.schedule, "schedule", "", "when drills are run from now on: "+schedule.Forms+`; "`+noSchedule+`": no more`)
 	f.StringVar(&o.zone, "zone", "", "time zone of --schedule, like Europe/Berlin (this machine's)")
 	f.BoolVar(&o.stop, "stop", false, "break off the drill that is under way")
@@ -93,7 +98,10 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 		return usagef("give both --address and --probe")
 	case o.timeout < time.Second:
 		return usagef("--timeout is at least 1s")
+	case o.compare != 0 && o.compare < time.Second:
+		return usagef("--compare is at least 1s, or 0")
 	}
+	o.given.CompareSeconds = int64(o.compare / time.Second)
 	if changed("timeout") {
 		o.given.TimeoutSeconds = int64(o.timeout / time.Second)
 	}
@@ -124,6 +132,9 @@ func (p *program) describeDrill(ctx context.Context, cmd *cobra.Command, name st
 	if cmd.Flags().Changed("card") {
 		d.Card = o.given.Card
 	}
+	if cmd.Flags().Changed("compare") {
+		d.CompareSeconds = o.given.CompareSeconds
+	}
 	return d, nil
 }
 
@@ -152,6 +163,9 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 		}
 		if r.Said != "" {
 			fmt.Fprintln(w, "  the command said:", r.Said)
+		}
+		if c := r.Compared(); c != nil {
+			fmt.Fprintln(w, " ", c.Words())
 		}
 	})
 	switch {
@@ -229,6 +243,9 @@ func (o drillOptions) would() string {
 func drillDetails(w io.Writer, s *console.DrillStatus) {
 	if s != nil && s.Last != nil {
 		fmt.Fprintf(w, "  drill of %s: %s\n", s.Last.Began.Local().Format(time.DateTime), s.Last.Words())
+		if c := s.Last.Compared(); c != nil {
+			fmt.Fprintln(w, "   ", c.Words())
+		}
 	}
 	if s != nil && s.Plan != nil {
 		fmt.Fprintf(w, "  %s; the next one is due on %s\n", s.Plan.Words(), s.Next.Local().Format(time.DateTime))

@@ -18,6 +18,9 @@ func TestWrongDrills(t *testing.T) {
 		"--schedule=":                 `or "off"`,
 		"--zone UTC":                  "goes with --schedule",
 		"--timeout 10ms":              "at least 1s",
+		"--compare 10ms":              "at least 1s, or 0",
+		"--compare -1s":               "at least 1s, or 0",
+		"--stop --compare 1m":         "go with no option",
 		"--room 0":                    "give a size",
 		"--room 99999999999999999999": "give a size",
 	} {

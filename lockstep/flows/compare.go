@@ -27,6 +27,7 @@ type Limits struct {
 	// Patience is how long one side has to say what the other one has said.
 	Patience time.Duration
 	Bytes    int // that one side has said and the other not yet
+	Repeats  int // bytes of frames that are kept for Prompt
 	Flows    int // connections and peers of UDP, also those that are over
 }
 
@@ -50,7 +51,9 @@ type Comparer struct {
 	tally   Tally
 	verdict *Verdict
 
-	questions questions
+	questions  questions
+	given      []given // oldest first
+	givenBytes int
 }
 
 // New makes a Comparer for two copies that are in the same state now.
@@ -77,7 +80,13 @@ func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 		_, p := untagged(frame)
 		c.questions.note(who, p)
 	}
-	if !known || c.verdict != nil || len(s.data) == 0 && s.flags&(syn|fin|rst) == 0 {
+	if !known || c.verdict != nil {
+		return
+	}
+	if len(s.data) == 0 && s.flags&(syn|fin|rst) == 0 {
+		if f := c.flows[s.key]; f != nil {
+			f.sides[who].acknowledges(&s)
+		}
 		return
 	}
 	f := c.flow(s.key)
@@ -88,8 +97,8 @@ func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 		c.forget(f)
 		*f = flow{key: s.key, fresh: true, begun: true}
 	}
-	p := piece{since: at, before: c.tally}
-	for _, p := range f.pieces(who, &s, p) {
+	f.sides[who].acknowledges(&s)
+	for _, p := range f.pieces(who, &s, piece{since: at, before: c.tally}) {
 		if c.held += p.cost(); c.held > c.limits.Bytes {
 			c.verdict = &Verdict{Kind: TooMuch}
 			return
@@ -107,15 +116,19 @@ func (c *Comparer) Receive(card uint8, frame []byte) {
 	if !known || c.verdict != nil || s.flags&ack == 0 {
 		return
 	}
-	switch f := c.flow(s.key); {
-	case f == nil:
-	case !f.fresh:
-		// What the peer has is settled. Only one side may have repeated it.
+	f := c.flow(s.key)
+	if f == nil {
+		return
+	}
+	f.peer.hear(&s)
+	f.renumber(&s)
+	if !f.fresh { // what the peer has is settled: only one side may have repeated it
 		f.skipTo(s.answers)
 		c.match(f)
-	case f.sides[Guest].opened && f.sides[Copy].opened:
-		g, o := &f.sides[Guest], &f.sides[Copy]
-		s.shift(o.first-g.first, o.stamp-g.stamp)
+	}
+	if len(s.data) > 0 {
+		f.fed = true
+		c.keep(given{Frame{card, frame}, f, s.sequence + uint32(len(s.data))})
 	}
 }
 
@@ -134,7 +147,11 @@ func (c *Comparer) Pass(guest time.Duration) {
 
 // GiveUp says that the copy has had its time for what it owes.
 func (c *Comparer) GiveUp() {
-	if f, p := oldest(c.owed, Guest); p != nil && c.verdict == nil {
+	switch f, p := oldest(c.owed, Guest); {
+	case p == nil || c.verdict != nil:
+	case c.deaf():
+		c.verdict = &Verdict{Kind: Deaf}
+	default:
 		c.differ(f, OnlyGuest)
 	}
 }

@@ -14,6 +14,8 @@ type flow struct {
 	over  bool   // both sides have reset it
 	next  uint32 // the first position that has not been compared
 	sides [2]side
+	peer  peer
+	fed   bool // the peer has sent data since the common state
 }
 
 // side is what one copy has said on a flow.
@@ -22,6 +24,8 @@ type side struct {
 	spoke        bool
 	opened       bool   // it has sent its SYN
 	first, stamp uint32 // the sequence number and the timestamp of that
+	answered     bool
+	answers      uint32 // its highest acknowledgement
 	sent         uint32 // bytes in datagrams
 	reset        *piece // its RST, which has no position
 }
@@ -75,7 +79,10 @@ func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
 		add(0, rst, nil)
 		return all
 	case s.flags&syn != 0 && !me.opened:
-		me.opened, me.first, me.stamp = true, s.sequence, s.stamp()
+		me.opened, me.first = true, s.sequence
+		if stamps := s.stamps(); stamps != nil {
+			me.stamp = be.Uint32(stamps)
+		}
 	case f.fresh && !me.opened:
 		return nil // of the connection before
 	case !f.fresh && (!f.begun || who == Guest && !me.spoke):
@@ -95,6 +102,13 @@ func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
 		add(at+uint32(len(s.data)), fin, nil)
 	}
 	return all
+}
+
+// renumber changes a segment of the peer for the copy.
+func (f *flow) renumber(s *segment) {
+	if g, o := &f.sides[Guest], &f.sides[Copy]; g.opened && o.opened {
+		s.shift(o.first-g.first, o.stamp-g.stamp)
+	}
 }
 
 // skipTo has the comparison go on at a position, unless it is beyond that.
@@ -117,6 +131,13 @@ func (f *flow) reset() {
 	f.over = true
 	for i := range f.sides {
 		f.sides[i].said, f.sides[i].reset = nil, nil
+	}
+}
+
+// acknowledges notes how much of the peer's data a side has.
+func (s *side) acknowledges(g *segment) {
+	if g.flags&ack != 0 && !s.has(g.answers) {
+		s.answered, s.answers = true, g.answers
 	}
 }
 

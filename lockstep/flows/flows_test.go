@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-var limits = Limits{Patience: 10 * time.Second, Bytes: 1 << 12, Flows: 4}
+var limits = Limits{Patience: 10 * time.Second, Bytes: 1 << 12, Repeats: 1 << 12, Flows: 4}
 
 // wire is a frame between the guest's port 5432 and a client's 40000, unless it says otherwise.
 type wire struct {
@@ -74,6 +74,10 @@ func has(upTo uint32) step {
 	return func(c *Comparer) { c.Receive(0, wire{in: true, flags: ack, answers: upTo}.frame()) }
 }
 
+func asks(at uint32, data string) step {
+	return func(c *Comparer) { c.Receive(0, wire{in: true, flags: ack, sequence: at, data: data}.frame()) }
+}
+
 func TestWhatIsADifference(t *testing.T) {
 	giveUp, long := step((*Comparer).GiveUp), strings.Repeat("x", 1500)
 	opened := func(c *Comparer) { flag(Guest, 1000, syn)(c); flag(Copy, 5000, syn)(c) }
@@ -95,6 +99,8 @@ func TestWhatIsADifference(t *testing.T) {
 		"the copy repeats before an answer":   {[]step{other(3, "old!"), guest(7, "a"), other(7, "a")}, "1 1 0 0s"},
 		"other content":                       {[]step{both(wire{sequence: 6, flags: psh, data: "a"}), pass(time.Second), guest(7, "ab"), other(7, "aX"), pass(time.Minute), peer(1)}, "1 1 0 1s port 5432: the content of an answer"},
 		"no answer":                           {[]step{guest(7, "a"), giveUp, other(7, "a")}, "0 0 0 0s owed port 5432: only the guest has sent something"},
+		"no answer to what it has not taken":  {[]step{asks(0, "q"), says(Guest, wire{answers: 1, flags: ack, data: "a"}), giveUp}, "0 0 0 0s limit: the copy has not taken all that the guest has received"},
+		"no answer to what it has taken":      {[]step{asks(0, "q"), says(Guest, wire{answers: 1, flags: ack, data: "a"}), says(Copy, wire{answers: 1, flags: ack}), giveUp}, "0 0 0 0s owed port 5432: only the guest has sent something"},
 		"an answer too many, in time":         {[]step{other(7, "a"), giveUp, pass(10 * time.Second)}, "0 0 0 10s"},
 		"an answer too many":                  {[]step{pass(time.Second), other(7, "a"), peer(1), pass(5 * time.Second), pass(12 * time.Second)}, "0 0 0 1s port 5432: only its copy has sent something"},
 		"a new connection":                    {[]step{opened, flag(Guest, 1000, syn), guest(1001, "ab"), other(5001, "ab"), flag(Guest, 1003, fin), flag(Copy, 5003, fin)}, "1 2 1 0s"},
@@ -156,6 +162,62 @@ func TestAFrameGetsTheNumbersOfTheCopy(t *testing.T) {
 		}
 		if unsummed == 0 && sum(slices.Concat(got.header, got.data)) != 0xffff || unsummed == 1 && be.Uint16(got.header[16:]) != checksum {
 			t.Errorf("with header flags %d the checksum %x becomes %x", unsummed, checksum, got.header[16:18])
+		}
+	}
+}
+
+func TestACopyIsGivenAgainWhatOnlyTheGuestHasTaken(t *testing.T) {
+	c, long := New(limits), strings.Repeat("x", 3000)
+	again := func() (all []string) {
+		for _, f := range c.Prompt(0, nil) {
+			s, _ := parse(f.Card, f.Data, false)
+			all = append(all, string(s.data))
+		}
+		return all
+	}
+	for i, data := range []string{"a", "b", "c", "d"} {
+		asks(uint32(i), data)(c)
+	}
+	says(Guest, wire{flags: ack, answers: 3})(c)
+	says(Copy, wire{flags: ack, answers: 1})(c)
+	if got := again(); !slices.Equal(got, []string{"b", "c"}) {
+		t.Errorf("%q", got)
+	}
+	asks(4, long)(c)
+	asks(3004, long)(c)
+	says(Guest, wire{flags: ack, answers: 6004})(c)
+	if got := again(); len(got) != 1 {
+		t.Errorf("%d frames are kept where there is room for one", len(got))
+	}
+}
+
+func TestWhatACopyHasSaidIsAcknowledged(t *testing.T) {
+	stamps := []byte{1, 1, optionStamps, 10, 0, 0, 0, 100, 0, 0, 0, 41}
+	for _, v6 := range []bool{false, true} {
+		c := New(limits)
+		on := func(w wire) []byte { w.v6, w.tagged = v6, v6; return w.frame() }
+		c.Say(Guest, 0, on(wire{flags: syn | ack, sequence: 1000, answers: 77}), 0)
+		c.Say(Copy, 0, on(wire{flags: syn | ack, sequence: 5000, answers: 77}), 0)
+		c.Receive(0, on(wire{in: true, flags: ack, answers: 1001}))
+		said := on(wire{flags: ack, sequence: 1001, answers: 77, options: stamps, data: "abcd"})
+		copy(said[10:], "\x03\x00clientguests")
+		if c.Say(Guest, 0, said, 0); c.Prompt(0, said) != nil {
+			t.Error("an acknowledgement of nothing new")
+		}
+		c.Say(Copy, 0, on(wire{flags: ack, sequence: 5001, answers: 77, data: "ab"}), 0)
+		frames := c.Prompt(0, said)
+		if len(frames) != 1 {
+			t.Fatalf("%d frames", len(frames))
+		}
+		frame := frames[0].Data
+		s, _ := parse(0, frame, false)
+		if c.flows[s.key] == nil || s.flags != ack || s.sequence != 77 || s.answers != 5003 || len(s.data) != 0 || string(frame[10:24]) != "\x03\x00guestsclient" ||
+			!bytes.Equal(s.stamps(), []byte{0, 0, 0, 41, 0, 0, 0, 100}) {
+			t.Errorf("% x", frame)
+		}
+		_, p := untagged(frame)
+		if _, from, to, tcp := packet(p); sum(slices.Concat(from, to, []byte{0, protocolTCP, 0, 32}, tcp)) != 0xffff || !v6 && sum(p[2:22]) != 0xffff {
+			t.Errorf("wrong checksums in % x", frame)
 		}
 	}
 }
@@ -224,6 +286,7 @@ func FuzzComparer(f *testing.F) {
 			} else {
 				loose.Receive(0, slices.Clone(frame))
 				loose.Pass(at)
+				loose.Prompt(0, frame)
 			}
 			held := 0
 			for _, f := range loose.flows {
@@ -231,7 +294,7 @@ func FuzzComparer(f *testing.F) {
 					held += p.cost()
 				}
 			}
-			if held > limits.Bytes || len(loose.flows) > limits.Flows || loose.Verdict() == nil && held != loose.held {
+			if held > limits.Bytes || loose.givenBytes > limits.Repeats || len(loose.flows) > limits.Flows || loose.Verdict() == nil && held != loose.held {
 				t.Fatalf("%d bytes are held and %d counted, of %d flows", held, loose.held, len(loose.flows))
 			}
 			twins.Say(Guest, 0, frame, at)

@@ -11,7 +11,10 @@ import (
 const fin, syn, rst, psh, ack = 1, 2, 4, 8, 16
 
 const (
+	etherIPv4, etherIPv6     = 0x0800, 0x86dd
+	ipv4Header, ipv6Header   = 20, 40
 	protocolTCP, protocolUDP = 6, 17
+	checksumAt               = 16 // in TCP's header
 	tcpHeader, udpHeader     = 20, 8
 	optionSACK, optionStamps = 5, 8
 	// firstEphemeral is where Linux begins to choose ports for clients. Windows begins later.
@@ -42,6 +45,7 @@ type segment struct {
 	key               key
 	sequence, answers uint32
 	flags             byte
+	window            uint16
 	header, data      []byte
 	unsummed          bool // its checksum is still to be made
 }
@@ -59,7 +63,8 @@ func parse(card uint8, frame []byte, sent bool) (s segment, known bool) {
 		if n < tcpHeader || n > len(p) {
 			return s, false
 		}
-		s.sequence, s.answers, s.flags, s.header, s.data = be.Uint32(p[4:]), be.Uint32(p[8:]), p[13], p[:n], p[n:]
+		s.sequence, s.answers, s.flags, s.window = be.Uint32(p[4:]), be.Uint32(p[8:]), p[13], be.Uint16(p[14:])
+		s.header, s.data = p[:n], p[n:]
 	default:
 		return s, false
 	}
@@ -85,24 +90,23 @@ func untagged(frame []byte) (vlan uint16, p []byte) {
 
 // packet reads an EtherType and the IP packet behind it. The payload is without Ethernet's padding. Of a packet in fragments only the first one has any.
 func packet(p []byte) (protocol byte, from, to, payload []byte) {
-	const ipv4, ipv6 = 20, 40
-	if len(p) < 2+ipv4 {
+	if len(p) < 2+ipv4Header {
 		return 0, nil, nil, nil
 	}
 	var header, total int
 	switch ether, ip := be.Uint16(p), p[2:]; {
-	case ether == 0x0800 && be.Uint16(ip[6:])&0x1fff == 0:
+	case ether == etherIPv4 && be.Uint16(ip[6:])&0x1fff == 0:
 		protocol, from, to, header, total = ip[9], ip[12:16], ip[16:20], int(ip[0]&15)*4, int(be.Uint16(ip[2:]))
 		if total == 0 { // Windows leaves it to the card that cuts segments
 			total = len(ip)
 		}
-	case ether == 0x86dd && len(ip) >= ipv6:
-		protocol, from, to, header, total = ip[6], ip[8:24], ip[24:40], ipv6, ipv6+int(be.Uint16(ip[4:]))
-		if total == ipv6 {
+	case ether == etherIPv6 && len(ip) >= ipv6Header:
+		protocol, from, to, header, total = ip[6], ip[8:24], ip[24:40], ipv6Header, ipv6Header+int(be.Uint16(ip[4:]))
+		if total == ipv6Header {
 			total = len(ip)
 		}
 	}
-	if header < ipv4 || total < header || 2+total > len(p) {
+	if header < ipv4Header || total < header || 2+total > len(p) {
 		return 0, nil, nil, nil
 	}
 	return protocol, from, to, p[2+header : 2+total]
@@ -124,26 +128,25 @@ func (s *segment) options() iter.Seq2[byte, []byte] {
 	}
 }
 
-// stamp is the sender's timestamp; 0: it has none.
-func (s *segment) stamp() uint32 {
+// stamps are the sender's timestamp and the one that it echoes; nil: it has none.
+func (s *segment) stamps() []byte {
 	for kind, value := range s.options() {
 		if kind == optionStamps && len(value) == 8 {
-			return be.Uint32(value)
+			return value
 		}
 	}
-	return 0
+	return nil
 }
 
 // shift adds to the receiver's sequence numbers and to its timestamp, wherever the frame echoes them.
 func (s *segment) shift(sequence, stamp uint32) {
-	const checksumAt = 16
 	add := func(p []byte, n uint32) { be.PutUint32(p, be.Uint32(p)+n) }
 	was := sum(s.header)
 	add(s.header[8:], sequence)
+	if stamps := s.stamps(); stamps != nil {
+		add(stamps[4:], stamp)
+	}
 	for kind, value := range s.options() {
-		if kind == optionStamps && len(value) == 8 {
-			add(value[4:], stamp)
-		}
 		for ; kind == optionSACK && len(value) >= 4; value = value[4:] {
 			add(value, sequence)
 		}

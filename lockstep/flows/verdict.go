@@ -16,6 +16,8 @@ const (
 	// TooMuch and TooMany are the Limits of bytes and of flows. They say nothing of the guest.
 	TooMuch
 	TooMany
+	// Deaf is a copy that is silent and lacks data which the guest has. That says nothing of the guest either.
+	Deaf
 )
 
 // Verdict is why a comparison is over.
@@ -35,6 +37,7 @@ var kindWords = map[Kind]string{
 	OnlyCopy:  "only its copy has sent something",
 	TooMuch:   "one copy has said more ahead of the other than can be kept",
 	TooMany:   "the guest has had more connections than can be followed",
+	Deaf:      "the copy has not taken all that the guest has received",
 }
 
 // String is for people.

@@ -2,6 +2,7 @@
 //
 // The replica's process has the Origin. It keeps the old content of pages and blocks before they are overwritten, and answers reads over a socket.
 // The other process has the Fork. It copies the guest's memory once, reads blocks of the disks as it needs them, and keeps what it writes to itself.
+// It may also read the frames that the running guest has received and sent since (Traffic).
 //
 // Invariants. The socket is all that a fork has of the replica, and the only request is a read: it can change nothing there. Whoever applies an epoch
 // or takes the guest over never waits for a fork. A fork reads the bytes of its epoch or gets an error, never anything else. What both sides keep is

@@ -59,6 +59,8 @@ type Origin struct {
 
 	begun  atomic.Bool
 	moment chan func() (Moment, error)
+
+	traffic *Traffic // nil: the fork does not follow it
 }
 
 // NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes for it, and drops it when ctx ends. Serve has to follow.
@@ -89,6 +91,9 @@ func (o *Origin) Begun() bool { return o.begun.Load() }
 // Begin makes what the memory holds now the fork's. KeepPages comes before each later write to it. frozen waits until the disks have come to the same
 // moment, from which on KeepBlocks comes before each write to them. It is called once.
 func (o *Origin) Begin(m Moment, frozen func() error) {
+	if o.traffic != nil {
+		o.traffic.zero = m.Arrived
+	}
 	o.begun.Store(true)
 	o.moment <- func() (Moment, error) { return m, frozen() }
 }
@@ -217,6 +222,9 @@ func (o *Origin) greet() error {
 
 // read reads as of the moment. It takes no lock: a unit that is overwritten meanwhile has been kept before, and what is kept is looked at last.
 func (o *Origin) read(r request, buf []byte) ([]byte, error) {
+	if r == (request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
+		return o.traffic.take(buf[:trafficPiece]), nil
+	}
 	if r.Volume >= uint32(len(o.volumes)) || r.Bytes > piece || r.Offset < 0 || r.Offset > o.volumes[r.Volume].now.Size()-int64(r.Bytes) ||
 		r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
 		return nil, fmt.Errorf("the fork asks for %d bytes at %d of volume %d, which it can't have", r.Bytes, r.Offset, r.Volume)

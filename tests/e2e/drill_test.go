@@ -34,6 +34,8 @@ type drilling struct {
 	guest   *console.Guest // as it was at first
 	replica *demo.Node
 	counted atomic.Int64
+	// repeated counts comparisons that had to be made again.
+	repeated int
 }
 
 // A drill has the data of its moment and changes nothing. Whatever ends in the middle of one, nothing is left of it, and the guest's client notices nothing.
@@ -72,6 +74,7 @@ func TestDrills(t *testing.T) {
 	})
 	d.ownMoment()
 	d.planned()
+	d.compares()
 	if out, err := d.command("--probe", "command:power-off"); !exits(err, 12) || !strings.Contains(out, "the guest has stopped") {
 		t.Errorf("a drill in which the guest powers off: %v\n%s", err, out)
 	}
@@ -112,7 +115,8 @@ func TestDrills(t *testing.T) {
 	}
 	d.await("an event for each drill", func() bool {
 		out, _ := d.replica.Command(t.Context(), "", "events", "--kind", "drill", "-o", "json")
-		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 1
+		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 4+d.repeated &&
+			strings.Count(out, `"same_seconds"`) == 3+d.repeated
 	})
 }
 

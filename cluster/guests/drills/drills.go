@@ -152,7 +152,7 @@ func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) 
 		}
 	}
 	if spare, known := watch.ReadMemory("/proc").Spare(); known && spare < s.MemoryBytes {
-		return s, fmt.Errorf("%w: the drill may take %d MiB of memory, the guest's and twice its room, and %s can spare %d MiB: give it less room, or free memory there",
+		return s, fmt.Errorf("%w: the drill may take %d MiB of memory, mostly the guest's and twice its room, and %s can spare %d MiB: give it less room, or free memory there",
 			refusal.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
 	}
 	_, err = d.p.Keepers.Forkable(a)

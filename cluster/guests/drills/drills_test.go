@@ -43,6 +43,26 @@ func TestOutcome(t *testing.T) {
 	}
 }
 
+func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
+	sofar := link.Comparison{Seconds: 2, Answers: 3, Bytes: 40, Connections: 1}
+	const same = "guest and fork answered the same for 2.000 s (answers: 3, bytes: 40, new connections: 1)"
+	for _, c := range []struct {
+		fork  link.ForkState
+		cause error
+		want  string
+	}{
+		{link.ForkState{Comparison: sofar.Ended(link.Same, ""), Over: "over"}, errForkOver, same},
+		{link.ForkState{Comparison: sofar.Ended(link.Different, "port 1: it")}, errTakesOver, same + ", then they differed at port 1: it"},
+		{link.ForkState{Comparison: sofar, Over: "crashed", Broken: true}, errForkOver, same + ", then the comparison ended without a difference: crashed"},
+		{link.ForkState{Comparison: sofar}, errTime, same + ", then the comparison ended without a difference: the drill's time is over"},
+		{link.ForkState{}, errNoReplica, "no answers were compared: the replica has ended"},
+	} {
+		if got := compared(c.fork, c.cause); got.Words() != c.want || got.Outcome == "" {
+			t.Errorf("%s: %s; want %s", got.Outcome, got.Words(), c.want)
+		}
+	}
+}
+
 func TestMustEnd(t *testing.T) {
 	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
 	for _, c := range []struct {

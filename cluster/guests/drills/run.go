@@ -76,24 +76,38 @@ func (r *run) toItsEnd() {
 
 // drill returns the outcome once nothing is left of the fork.
 func (r *run) drill() (drill.State, error) {
-	if r.ctx.Err() != nil {
-		return drill.BrokenOff, context.Cause(r.ctx)
-	}
 	began, q := time.Now(), r.result.Request
 	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTime)
 	defer cancel()
+	unanswered := errForkOver // if there is none
+	f, cause := r.withFork(ctx, 0, r.noteCopy, func(ctx context.Context, f *process.Fork) { unanswered = r.probe(ctx, f, began) })
+	state, why := outcome(unanswered, cause, f, q.Timeout())
+	if state == drill.Passed && q.Compare() > 0 {
+		r.compare(ctx)
+	}
+	return state, why
+}
+
+// withFork has a fork for as long as use takes, whose context ends when the fork is over or has to be. note hears now and then what the fork says. It returns
+// once nothing is left of the fork: with its last words, and with why it had to end if it had.
+func (r *run) withFork(ctx context.Context, compare time.Duration, note func(link.ForkState), use func(context.Context, *process.Fork)) (link.ForkState, error) {
+	if ctx.Err() != nil {
+		return link.ForkState{}, context.Cause(ctx)
+	}
+	q := r.result.Request
 	f, err := r.d.p.Keepers.Fork(r.guest, link.ForkConfig{
-		Limits: link.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace}, Neighbour: r.setup.From, Card: q.Card,
+		Limits: link.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace, Compare: compare}, Neighbour: r.setup.From, Card: q.Card,
 	})
 	if err != nil {
-		return drill.BrokenOff, err
+		return link.ForkState{}, err
 	}
+	ctx, end := context.WithCancelCause(ctx)
 	var beside sync.WaitGroup
-	beside.Go(func() { r.guard(ctx, f) })
-	beside.Go(func() { r.tell(ctx, f) })
-	unanswered := r.probe(ctx, f, began)
+	beside.Go(func() { end(r.guard(ctx, f)) })
+	beside.Go(func() { r.tell(ctx, f, note) })
+	use(ctx, f)
 	cause, state := context.Cause(ctx), f.State()
-	cancel()
+	end(nil)
 	f.Close()
 	beside.Wait()
 	select {
@@ -101,8 +115,8 @@ func (r *run) drill() (drill.State, error) {
 	case <-r.d.p.Tasks.Context().Done():
 	case <-time.After(forkGrace):
 	}
-	r.now(state)
-	return outcome(unanswered, cause, state, q.Timeout())
+	note(state)
+	return state, cause
 }
 
 // outcome judges a drill by the probe that has not succeeded, by why the drill had to end, and by what the fork had said until then.
@@ -144,18 +158,18 @@ func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error
 	return nil
 }
 
-// guard ends the drill when the fork is over, or has to be.
-func (r *run) guard(ctx context.Context, f *process.Fork) {
+// guard returns when the fork is over, or has to be, and says why.
+func (r *run) guard(ctx context.Context, f *process.Fork) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return ctx.Err()
 		case <-f.Done():
-			r.stop(errForkOver)
+			return errForkOver
 		case <-time.After(memoryEvery):
 			now, _ := r.d.p.Node.Guest(r.guest.Guest)
 			if why := mustEnd(r.guest.Replica, now, watch.ReadMemory("/proc")); why != nil {
-				r.stop(why)
+				return why
 			}
 		}
 	}
@@ -175,10 +189,12 @@ func mustEnd(replica pact.Party, now pact.Assignment, memory diagnosis.Memory) e
 }
 
 // tell has the board know how far the drill is. A word that gets lost is said again.
-func (r *run) tell(ctx context.Context, f *process.Fork) {
+func (r *run) tell(ctx context.Context, f *process.Fork, note func(link.ForkState)) {
 	for told := ""; throttle.Sleep(ctx, postEvery); {
-		if now := r.now(f.State()); now.Words() != told && r.d.post(ctx, &r.guest, now, false) == nil {
-			told = now.Words()
+		note(f.State())
+		now := r.now()
+		if words := fmt.Sprint(now.Words(), now.ComparedPercent()); words != told && r.d.post(ctx, &r.guest, now, false) == nil {
+			told = words
 		}
 	}
 }
@@ -189,11 +205,15 @@ func (r *run) change(fn func(*drill.Result)) {
 	fn(&r.result)
 }
 
-// now is the result so far, with what the fork has said.
-func (r *run) now(f link.ForkState) drill.Result {
+// noteCopy takes what the fork says that the probes ask.
+func (r *run) noteCopy(f link.ForkState) {
+	r.change(func(s *drill.Result) { s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement })
+}
+
+// now is the result so far.
+func (r *run) now() drill.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.result.Epoch, r.result.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
 	now := r.result
 	now.AnswerSeconds = slices.Clone(now.AnswerSeconds)
 	return now
@@ -212,6 +232,10 @@ func (d *Drills) note(a *pact.Assignment, r drill.Result, confinement string) {
 		detail["copy_seconds"], detail["answer_seconds"] = r.CopySeconds, r.Answered()
 	} else {
 		detail["reason"] = r.Reason
+	}
+	if c := r.Compared(); c != nil {
+		detail["comparison"], detail["same_seconds"], detail["same_answers"], detail["same_bytes"] = c.Outcome, c.Seconds, c.Answers, c.Bytes
+		detail["text"] = c.Words()
 	}
 	d.p.Records.Note(audit.Drill, a.Guest, a.Term, detail)
 }

@@ -27,6 +27,13 @@ func TestARequestIsCompleted(t *testing.T) {
 	}
 }
 
+func TestAComparisonTakesMemory(t *testing.T) {
+	s, err := Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, CompareSeconds: 299}.For(spec)
+	if err != nil || s.MemoryBytes != 6<<30+128<<20 {
+		t.Errorf("%d bytes, %v", s.MemoryBytes, err)
+	}
+}
+
 func TestBadRequests(t *testing.T) {
 	address := func(a string) func(*Request) { return func(r *Request) { r.Address = a } }
 	from := func(a string) func(*Request) { return func(r *Request) { r.From = a } }
@@ -42,6 +49,7 @@ func TestBadRequests(t *testing.T) {
 		"give 1 to 8 probes":   {func(r *Request) { r.Probes = nil }, func(r *Request) { r.Probes = make([]string, 9) }},
 		"the guest's are 0 to": {func(r *Request) { r.Card = 2 }, func(r *Request) { r.Card = -1 }},
 		"to 6 hours":           {func(r *Request) { r.TimeoutSeconds = -1 }, func(r *Request) { r.TimeoutSeconds = 1 << 62 }},
+		"compare for less":     {func(r *Request) { r.CompareSeconds = -1 }, func(r *Request) { r.CompareSeconds = 300 }, func(r *Request) { r.CompareSeconds, r.TimeoutSeconds = 1<<62, 60 }},
 		"1 MiB to 1 TiB":       {func(r *Request) { r.RoomBytes = 256 }, func(r *Request) { r.RoomBytes = 1 << 62 }},
 	} {
 		for _, change := range changes {

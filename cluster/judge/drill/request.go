@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/names"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -44,6 +45,8 @@ type Request struct {
 	TimeoutSeconds int64    `json:"timeout_seconds,omitempty"` // for the whole drill; 0: DefaultTimeout
 	// RoomBytes is how much the guest may overwrite during the drill, and also how much the fork may write to its disks.
 	RoomBytes int64 `json:"room_bytes,omitempty"`
+	// CompareSeconds is for how long, after the probes, a fork gets the frames that the guest gets, and the answers of both are compared; 0: they are not.
+	CompareSeconds int64 `json:"compare_seconds,omitempty"`
 }
 
 // Setup is a Request that makes sense for a guest, with nothing left out.
@@ -69,6 +72,9 @@ func (r Request) Timeout() time.Duration {
 	return cmp.Or(time.Duration(r.TimeoutSeconds)*time.Second, DefaultTimeout)
 }
 
+// Compare is for how long answers are compared.
+func (r Request) Compare() time.Duration { return time.Duration(r.CompareSeconds) * time.Second }
+
 // For checks the request for a guest.
 func (r Request) For(spec pact.Spec) (s Setup, err error) {
 	switch {
@@ -80,6 +86,8 @@ func (r Request) For(spec pact.Spec) (s Setup, err error) {
 		return s, fmt.Errorf("give 1 to %d probes, each as %s", probesMax, ProbeForms)
 	case r.TimeoutSeconds < 0 || r.TimeoutSeconds > int64(timeoutMax/time.Second):
 		return s, fmt.Errorf("a drill may take from 1 s to %d hours, not %d s", timeoutMax/time.Hour, r.TimeoutSeconds)
+	case r.CompareSeconds < 0 || r.CompareSeconds >= int64(r.Timeout()/time.Second):
+		return s, fmt.Errorf("answers can't be compared for %d s in a drill that may take %v: compare for less, or give it more time", r.CompareSeconds, r.Timeout())
 	case r.RoomBytes != 0 && (r.RoomBytes < roomMin || r.RoomBytes > roomMax):
 		return s, fmt.Errorf("a drill's room is from 1 MiB to 1 TiB, not %d bytes", r.RoomBytes)
 	}
@@ -95,6 +103,9 @@ func (r Request) For(spec pact.Spec) (s Setup, err error) {
 	}
 	s.RoomBytes = cmp.Or(r.RoomBytes, max(int64(spec.MemoryBytes/4), roomDefault))
 	s.MemoryBytes = spec.MemoryBytes + 2*uint64(s.RoomBytes)
+	if r.CompareSeconds > 0 {
+		s.MemoryBytes += link.CompareBytes
+	}
 	return s, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
@@ -14,6 +15,7 @@ type State string
 const (
 	Copying   State = "copying"    // the fork gets its memory
 	Probing   State = "probing"    // the fork runs
+	Comparing State = "comparing"  // the probes have succeeded, and a second fork gets the guest's frames
 	Passed    State = "passed"     // every probe has succeeded
 	Failed    State = "failed"     // a probe has not succeeded in time, or the guest has stopped in the fork
 	BrokenOff State = "broken-off" // it has ended for a reason that says nothing of the guest
@@ -36,10 +38,12 @@ type Result struct {
 	Reason        string    `json:"reason,omitempty"` // why it has not passed
 	// Said is the end of what a command has written to its standard error when it failed last.
 	Said string `json:"said,omitempty" see:"operator"`
+	// Comparison is there once it has begun. The drill passes whatever comes of it.
+	Comparison *link.Comparison `json:"comparison,omitempty"`
 }
 
 // Over says that the drill has its outcome.
-func (r *Result) Over() bool { return r.State != Copying && r.State != Probing }
+func (r *Result) Over() bool { return r.State != Copying && r.State != Probing && r.State != Comparing }
 
 // Answered is how long after the fork's start the last probe has succeeded, in seconds; 0: none has.
 func (r *Result) Answered() float64 {
@@ -47,6 +51,22 @@ func (r *Result) Answered() float64 {
 		return 0
 	}
 	return r.AnswerSeconds[len(r.AnswerSeconds)-1]
+}
+
+// Compared is what has come of the comparison; nil: there was none, or it has not ended.
+func (r *Result) Compared() *link.Comparison {
+	if r.Comparison == nil || r.Comparison.Outcome == "" {
+		return nil
+	}
+	return r.Comparison
+}
+
+// ComparedPercent is how much of its time the comparison has behind it.
+func (r *Result) ComparedPercent() int {
+	if r.Comparison == nil || r.Request.CompareSeconds == 0 {
+		return 0
+	}
+	return int(100 * r.Comparison.Seconds / float64(r.Request.CompareSeconds))
 }
 
 // Words say how the drill is, for people.
@@ -60,6 +80,8 @@ func (r *Result) Words() string {
 		return fmt.Sprintf("under way %s: %d %% of the memory is copied", where, r.CopiedPercent)
 	case Probing:
 		return fmt.Sprintf("under way %s: %d of %d probes have succeeded", where, len(r.AnswerSeconds), len(r.Request.Probes))
+	case Comparing:
+		return fmt.Sprintf("under way %s: the probes have succeeded, and answers are compared for %v", where, r.Request.Compare())
 	case Passed:
 		return fmt.Sprintf("passed %s: the application answered %.3f s after the fork's start (copying its memory took %.3f s)", where, r.Answered(), r.CopySeconds)
 	case Failed:

@@ -124,6 +124,10 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 			continue
 		}
 		s.Over, s.Confinement = plain.Short(s.Over, forkWordsMax), plain.Short(s.Confinement, forkWordsMax)
+		s.Comparison.Reason = plain.Short(s.Comparison.Reason, forkWordsMax)
+		if !slices.Contains([]string{link.Same, link.Different, link.Incomplete}, s.Comparison.Outcome) {
+			s.Comparison.Outcome = ""
+		}
 		f.mu.Lock()
 		f.state = s
 		f.mu.Unlock()

@@ -1,0 +1,162 @@
+package dataplane
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/lockstep/flows"
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+// replayLimits keep a replay within link.CompareBytes, together with fork.TrafficBytes.
+var replayLimits = flows.Limits{Patience: 10 * time.Second, Bytes: 12 << 20, Repeats: 4 << 20, Flows: 32768}
+
+const (
+	// offerEvery is how often a frame is offered to a card that has no room for it, and replayTellEvery how often the daemon hears how far a replay is.
+	offerEvery      = 200 * time.Microsecond
+	replayTellEvery = 250 * time.Millisecond
+	// A fork that hesitates is prompted after promptFirst, and then ever more rarely, up to promptMost.
+	promptFirst, promptMost = 5 * time.Millisecond, 500 * time.Millisecond
+	// askPatience is how long the fork has to ask for a neighbour as the guest has. It may have no reason to.
+	askPatience = 200 * time.Millisecond
+)
+
+// replay gives a fork the frames that the running guest has received, and compares what both send. It is the fork's output: nothing of that goes anywhere
+// else.
+//
+// The fork is behind by the time that its memory took to copy, and so is its clock. It gets each frame as long after the moment as the guest did, and not
+// before it has said all that the guest had said by then: a client's next request acknowledges the last answer.
+type replay struct {
+	unheard
+	spoke chan struct{} // capacity 1
+
+	mu       sync.Mutex // after the device lock
+	comparer *flows.Comparer
+	began    time.Time // when the fork was at the moment
+}
+
+func newReplay() *replay {
+	return &replay{spoke: make(chan struct{}, 1), comparer: flows.New(replayLimits)}
+}
+
+// begin is called just before the fork's processors start.
+func (r *replay) begin() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.began = time.Now()
+}
+
+func (r *replay) Transmit(nic int, frame []byte) {
+	r.with(func(c *flows.Comparer) { c.Say(flows.Copy, uint8(nic), frame, time.Since(r.began)) })
+	select {
+	case r.spoke <- struct{}{}:
+	default:
+	}
+}
+
+// standing is how a comparison is at a moment.
+type standing struct{ owed, unasked, over bool }
+
+// with uses the comparer, and says how it stands afterwards.
+func (r *replay) with(do func(*flows.Comparer)) standing {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.comparer
+	do(c)
+	return standing{c.Owed(), c.Unasked(), c.Verdict() != nil}
+}
+
+// run replays a span of the guest's traffic, or up to the first difference. offer gives the fork a frame if it has room. tell hears how far it is.
+func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offer func(nic int, frame []byte) bool, tell func(link.Comparison)) link.Comparison {
+	for told := time.Now(); ; {
+		p, err := next()
+		if err != nil {
+			return r.outcome(err)
+		}
+		if r.with(func(c *flows.Comparer) { c.Pass(min(p.At, span)) }).over || p.At >= span {
+			return r.outcome(nil)
+		}
+		switch p.Way {
+		case fork.Received:
+			if err := r.give(p, offer); err != nil {
+				return r.outcome(err)
+			}
+		case fork.Sent:
+			if r.await(p, offer) {
+				return r.outcome(nil)
+			}
+		case fork.Passed:
+		}
+		if time.Since(told) >= replayTellEvery {
+			told = time.Now()
+			now, _ := r.sofar()
+			tell(now)
+		}
+	}
+}
+
+// give gives the fork a frame when its time has come.
+func (r *replay) give(p fork.Passage, offer func(int, []byte) bool) error {
+	time.Sleep(time.Until(r.began.Add(p.At)))
+	r.with(func(c *flows.Comparer) { c.Receive(p.Card, p.Data) })
+	for first := time.Now(); !offer(int(p.Card), p.Data); time.Sleep(offerEvery) {
+		if time.Since(first) > replayLimits.Patience {
+			return fmt.Errorf("card %d of the fork has not taken a frame for %v", p.Card, replayLimits.Patience)
+		}
+	}
+	return nil
+}
+
+// await waits for the fork to say what the guest has said in a frame, and reports whether the comparison is over.
+func (r *replay) await(p fork.Passage, offer func(int, []byte) bool) bool {
+	s := r.with(func(c *flows.Comparer) { c.Say(flows.Guest, p.Card, p.Data, p.At) })
+	patience := replayLimits.Patience
+	if !s.owed {
+		patience = askPatience
+	}
+	// What a timer of the guest has sent, that of the fork sends no earlier.
+	early, pause := max(time.Until(r.began.Add(p.At)), 0), promptFirst
+	late, prompt := time.After(early+patience), time.After(early+pause)
+	for (s.owed || s.unasked) && !s.over {
+		select {
+		case <-r.spoke:
+			s = r.with(func(*flows.Comparer) {})
+		case <-prompt:
+			var frames []flows.Frame
+			s = r.with(func(c *flows.Comparer) { frames = c.Prompt(p.Card, p.Data) })
+			for _, f := range frames {
+				offer(int(f.Card), f.Data)
+			}
+			pause = min(2*pause, promptMost)
+			prompt = time.After(pause)
+		case <-late:
+			return r.with((*flows.Comparer).GiveUp).over
+		}
+	}
+	return s.over
+}
+
+func (r *replay) sofar() (link.Comparison, *flows.Verdict) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := r.comparer.Tally()
+	return link.Comparison{Seconds: t.Until.Seconds(), Answers: t.Answers, Bytes: t.Bytes, Connections: t.Connections}, r.comparer.Verdict()
+}
+
+// outcome is that of a replay which is over. cut is why it could not go on; nil: it could.
+func (r *replay) outcome(cut error) link.Comparison {
+	switch c, v := r.sofar(); {
+	case v != nil && v.Differs():
+		return c.Ended(link.Different, v.String())
+	case v != nil:
+		return c.Ended(link.Incomplete, v.String())
+	case cut != nil:
+		return c.Ended(link.Incomplete, cut.Error())
+	case c.Bytes == 0:
+		return c.Ended(link.Incomplete, "the guest has answered nobody meanwhile")
+	default:
+		return c.Ended(link.Same, "")
+	}
+}

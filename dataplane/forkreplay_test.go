@@ -1,0 +1,93 @@
+package dataplane
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// A guest gets a request at 1 s and answers it, and gets a second one at 2 s. Each case has another fork.
+func TestReplay(t *testing.T) {
+	answer := talk.Segment(4, talk.Push|talk.Ack, 0, 10)
+	wrong := slices.Clone(answer)
+	wrong[len(wrong)-1]++
+	arp := slices.Concat(make([]byte, platform.FrameHeaderBytes+12), []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1}, make([]byte, 20))
+	for name, c := range map[string]struct {
+		guest, fork []byte
+		takes       time.Duration // the fork, to answer
+		full        time.Duration // its card has no room until then
+		span        time.Duration
+		want        string
+	}{
+		"alike":             {answer, answer, 0, 0, 3 * time.Second, "given [1s 2s]: same for 3 s, 1 answers: "},
+		"slow":              {answer, answer, 5 * time.Second, 0, 3 * time.Second, "given [1s 6s]: same for 3 s, 1 answers: "},
+		"without room":      {answer, answer, 0, 4 * time.Second, 3 * time.Second, "given [4s 4s]: same for 3 s, 1 answers: "},
+		"other content":     {answer, wrong, 0, 0, 3 * time.Second, "given [1s]: different for 1 s, 0 answers: port 0: the content of an answer"},
+		"silent":            {answer, nil, 0, 0, 3 * time.Second, "given [1s]: different for 1 s, 0 answers: port 0: only the guest has sent something"},
+		"deaf":              {answer, answer, 0, time.Hour, 3 * time.Second, "given []: incomplete for 1 s, 0 answers: card 0 of the fork has not taken a frame for 10s"},
+		"frames are lost":   {answer, answer, 0, 0, time.Minute, "given [1s 2s]: incomplete for 4 s, 1 answers: lost"},
+		"nothing to say":    {answer, answer, 0, 0, time.Second, "given []: incomplete for 1 s, 0 answers: the guest has answered nobody meanwhile"},
+		"late with its ARP": {arp, arp, 100 * time.Millisecond, 2 * time.Second, time.Minute, "given [2s 2.1s]: incomplete for 4 s, 0 answers: lost"},
+		"without ARP":       {arp, nil, 0, 2 * time.Second, time.Minute, "given [2s 2.2s]: incomplete for 4 s, 0 answers: lost"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			traffic := []fork.Passage{{Way: fork.Received, At: time.Second}, {Way: fork.Sent, At: time.Second, Data: c.guest}, {Way: fork.Received, At: 2 * time.Second}, {Way: fork.Passed, At: 4 * time.Second}}
+			next := func() (p fork.Passage, err error) {
+				if len(traffic) == 0 {
+					return p, errors.New("lost")
+				}
+				p, traffic = traffic[0], traffic[1:]
+				return p, nil
+			}
+			r := newReplay()
+			r.begin()
+			var given []time.Duration
+			offer := func(_ int, prompt []byte) bool { // the requests have no bytes
+				now := time.Since(r.began)
+				if now < c.full || prompt != nil {
+					return false
+				}
+				if given = append(given, now); len(given) == 1 {
+					time.AfterFunc(c.takes, func() { r.Transmit(0, c.fork) })
+				}
+				return true
+			}
+			o := r.run(c.span, next, offer, func(now link.Comparison) {
+				if now.Outcome != "" {
+					t.Errorf("%s: an outcome too early: %+v", name, now)
+				}
+			})
+			if got := fmt.Sprintf("given %v: %s for %v s, %d answers: %s", given, o.Outcome, o.Seconds, o.Answers, o.Reason); got != c.want {
+				t.Errorf("%s: %s; want %s", name, got, c.want)
+			}
+		})
+	}
+}
+
+// A fork whose timer has run out sends one segment, and then waits for an acknowledgement that the guest never needed.
+func TestAForkThatSendsLessAtATimeIsNoDifference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, traffic := newReplay(), []fork.Passage{{Way: fork.Sent, Data: talk.Segment(4, talk.Push|talk.Ack, 0, 20)}, {Way: fork.Passed, At: time.Second}}
+		r.begin()
+		r.Transmit(0, talk.Segment(4, talk.Ack, 0, 10))
+		next := func() (p fork.Passage, _ error) {
+			p, traffic = traffic[0], traffic[1:]
+			return p, nil
+		}
+		offer := func(int, []byte) bool {
+			r.Transmit(0, talk.Segment(4, talk.Ack, 0, 20))
+			return true
+		}
+		if o := r.run(time.Second, next, offer, func(link.Comparison) {}); o.Outcome != link.Same || o.Bytes != 20 {
+			t.Errorf("%+v", o)
+		}
+	})
+}

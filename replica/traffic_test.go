@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+// follow has a fork follow the guest's traffic from the next epoch on. Nothing is read until open is called.
+func (r *forkRig) follow() (open func() func() (fork.Passage, error)) {
+	expectApplied(r)
+	here, there := net.Pipe()
+	o := fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store.Readers(), 64<<20)
+	o.Follow()
+	r.side.Fork(o)
+	var served sync.WaitGroup
+	served.Go(func() { _ = o.Serve() })
+	r.t.Cleanup(func() {
+		here.Close()
+		served.Wait()
+	})
+	r.speaks([]byte("said before the moment"))
+	return func() func() (fork.Passage, error) {
+		f, err := fork.Open(here, 0)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		return f.Passages()
+	}
+}
+
+// speaks has the replica acknowledge an epoch with frames.
+func (r *forkRig) speaks(frames ...[]byte) {
+	r.epoch++
+	if _, err := r.twin.enc.Encode(r.twin.w, &checkpoint.Epoch{Number: r.epoch, Term: 2, State: []byte("state"), Frames: framesOf(r.epoch, frames)}); err != nil {
+		r.t.Fatal(err)
+	}
+	r.twin.acked(r.epoch)
+}
+
+// hears forwards frames that the guest gets so many epochs after the acknowledged one.
+func (r *forkRig) hears(ahead pact.Epoch, frames ...[]byte) {
+	if err := r.twin.w.Write(&checkpoint.Received{Frames: framesOf(r.epoch+ahead, frames)}); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func framesOf(e pact.Epoch, data [][]byte) (frames []checkpoint.Frame) {
+	for _, d := range data {
+		frames = append(frames, checkpoint.Frame{Epoch: e, NIC: 1, Data: d})
+	}
+	return frames
+}
+
+func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
+	r := newForkRig(t, 1)
+	large := bytes.Repeat([]byte("0123456789"), 6500)
+	r.hears(1, []byte("heard before the moment"))
+	r.hears(2, []byte("ahead of its epoch"))
+	next := r.follow()()
+	r.hears(1, []byte("request"), large)
+	r.speaks([]byte("answer"))
+	r.speaks()
+	last := fork.Passage{}
+	for _, want := range []fork.Passage{
+		{Way: fork.Received, Data: []byte("ahead of its epoch")}, {Way: fork.Received, Data: []byte("request")}, {Way: fork.Received, Data: large},
+		{Way: fork.Sent, Data: []byte("answer")}, {Way: fork.Passed}, {Way: fork.Passed},
+	} {
+		p, err := next()
+		if err != nil || p.Way != want.Way || !bytes.Equal(p.Data, want.Data) || p.At < last.At || (p.Card == 1) != (p.Way != fork.Passed) {
+			t.Fatalf("way %d, card %d at %v, %.30q, %v; want way %d, %.30q", p.Way, p.Card, p.At, p.Data, err, want.Way, want.Data)
+		}
+		last = p
+	}
+	if last.At == 0 {
+		t.Error("no time has passed")
+	}
+	r.takesOver()
+	if _, err := next(); err == nil || err.Error() != errTakesOver.Error() {
+		t.Errorf("after a takeover: %v", err)
+	}
+}
+
+// The replica goes on while its fork reads nothing. The fork gets the frames up to the first one that may be missing, and then the reason.
+func TestMissingFramesAreToldAsSuch(t *testing.T) {
+	frame := make([]byte, 64<<10)
+	many := func(bytes int) [][]byte { return slices.Repeat([][]byte{frame}, bytes/len(frame)) }
+	fullMessage := func(r *forkRig) { r.hears(1, many(checkpoint.MaxReceivedBytes)...) }
+	for name, c := range map[string]struct {
+		before, after func(*forkRig)
+		frames        int
+		why           string
+	}{
+		"the primary has had no room":      {nil, fullMessage, 16, errUnheard.Error()},
+		"it has had none before the order": {fullMessage, nil, 0, errUnheard.Error()},
+		"the replica has had none before the order": {func(r *forkRig) {
+			for range resendBytes>>19 + 1 {
+				r.hears(2, many(1<<19)...)
+			}
+		}, nil, 0, errUnheard.Error()},
+		"the fork is too slow": {nil, func(r *forkRig) {
+			for range fork.TrafficBytes>>22 + 1 {
+				r.speaks(many(4 << 20)...)
+			}
+		}, fork.TrafficBytes/len(frame) - 1, "has not kept up"},
+		"the stream is resumed": {nil, func(r *forkRig) {
+			r.hears(1, frame)
+			r.speaks()
+			expectApplied(r)
+			r.twin = r.dial(checkpoint.Hello{Term: 2, Resume: true})
+		}, 1, errUnheard.Error()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newForkRig(t, 1)
+			if c.before != nil {
+				c.before(r)
+			}
+			open := r.follow()
+			if c.after != nil {
+				c.after(r)
+			}
+			r.speaks([]byte("too late"))
+			frames, next := 0, open()
+			p, err := next()
+			for ; err == nil && string(p.Data) != "too late"; p, err = next() {
+				frames += len(p.Data) / len(frame)
+			}
+			if frames != c.frames || !strings.Contains(fmt.Sprint(err), c.why) {
+				t.Errorf("%d frames, then %v", frames, err)
+			}
+		})
+	}
+}
