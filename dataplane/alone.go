@@ -21,20 +21,20 @@ var (
 	errNotAlone  = errors.New("the guest has got a replica meanwhile, or runs here no more: give the order again")
 )
 
-// standing is work that waits for the machine's next pause. There is one at a time.
-type standing struct {
+// nextPause has the work that waits for the machine to stand still. There is one at a time.
+type nextPause struct {
 	work atomic.Pointer[func(*vmm.Pause)]
 }
 
 // attend is called in each pause.
-func (s *standing) attend(p *vmm.Pause) {
+func (s *nextPause) attend(p *vmm.Pause) {
 	if work := s.work.Swap(nil); work != nil {
 		(*work)(p)
 	}
 }
 
 // do has fn called in the pause that ask brings about. It is not called after do has returned.
-func (s *standing) do(ctx context.Context, ask func(), fn func(*vmm.Pause) error) error {
+func (s *nextPause) do(ctx context.Context, ask func(), fn func(*vmm.Pause) error) error {
 	done := make(chan error, 1)
 	work := func(p *vmm.Pause) { done <- fn(p) }
 	s.work.Store(&work)
@@ -74,7 +74,7 @@ func (p *process) forkAlone(ctx context.Context, o *fork.Origin, c *fork.Copy) (
 	if err := quickly(fencing.Boot()); err != nil { // a rehearsal, so that no guest stands still in vain
 		return 0, err
 	}
-	err = p.standing.do(ctx, p.machine.RequestPause, func(still *vmm.Pause) error {
+	err = p.nextPause.do(ctx, p.machine.RequestPause, func(still *vmm.Pause) error {
 		began := fencing.Boot()
 		state, err := still.State()
 		if err == nil {

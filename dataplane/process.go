@@ -58,7 +58,7 @@ type process struct {
 	thaw      thawer
 	backups   backups
 	saved     savedMemory
-	standing  standing
+	nextPause nextPause
 	why       string // it ends; set before exit
 	// confinement is how the process is shut in, for people.
 	confinement string
@@ -193,7 +193,7 @@ func (p *process) makeMachine(openTap tapOpener) (err error) {
 	p.config.Drive = p.cdrom.open(p.cfg.Spec.CDROM, p.cfg.BootFiles)
 	p.watchReads(p.store.Disks())
 	p.config.Output, p.config.ConsoleIn = &p.roles.Outlet, p.keys
-	p.config.OnPause = func(s *vmm.Pause) bool { p.standing.attend(s); return p.roles.Outlet.Pause(s) }
+	p.config.OnPause = func(s *vmm.Pause) bool { p.nextPause.attend(s); return p.roles.Outlet.Pause(s) }
 	p.config.Log = p.log.Named("vmm")
 	p.config.OnPower = p.power
 	p.config.OnClockSet = p.clock.heard
