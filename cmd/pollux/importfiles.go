@@ -90,6 +90,9 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 	var steps []string
 	bios := "One of generation 1 boots through a BIOS, and needs an EFI partition first"
 	create := []string{"pollux", "guest", "create", name, "--firmware", "uefi", "--memory", "SIZE", "--cpus", "NUMBER"}
+	if o.virtioWin != "" {
+		create = append(create, "--os", "windows")
+	}
 	for _, dir := range []string{".", "..", "../Virtual Hard Disks"} {
 		for _, kind := range []string{"*.vhdx", "*.vhd"} {
 			disks, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(path)), dir, kind)) // an error is one of the pattern

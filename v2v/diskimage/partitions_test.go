@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -42,6 +43,31 @@ func TestPartitions(t *testing.T) {
 		if got, err := Partitions(bytes.NewReader(c.disk)); err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
+	}
+}
+
+// A device has no note, and can't be put back as it was.
+func TestAChangedDevice(t *testing.T) {
+	data := bytes.Repeat([]byte("disk"), 1024)
+	volume := device(t, 1<<20)
+	p, err := Prepare(t.Context(), file(t, "image", data), volume, Options{Replace: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if got, err := io.ReadAll(p.Disk()); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("%d bytes, or others, have been read: %v", len(got), err)
+	}
+	if said := p.Abandon(io.EOF).Error(); !strings.Contains(said, volume+" has the disk as it is in the image") {
+		t.Error(said)
+	}
+	err = p.Change(func(w io.WriterAt) error {
+		_, err := w.WriteAt([]byte("DISK"), 0)
+		return err
+	})
+	_, errCommit := p.Commit()
+	if got, _ := os.ReadFile(volume); err != nil || errCommit != nil || !bytes.HasPrefix(got, []byte("DISKdisk")) {
+		t.Errorf("it is not changed: %v, %v", err, errCommit)
 	}
 }
 

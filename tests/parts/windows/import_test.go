@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -91,6 +93,7 @@ func (o outcome) check(t *testing.T, p phony, before, after string) {
 	t.Helper()
 	was, is := files(t, before, windowsAt), files(t, after, windowsAt)
 	added := map[string]string{systemHive: is[systemHive], softwareHive: is[softwareHive], script: is[script], "windows/setup/netkvmp.exe": "NetKVM/" + o.release + "/amd64/netkvmp.exe"}
+	added["windows/setup/"+library] = library
 	for folder, name := range map[string]string{"viostor": "viostor", "NetKVM": "netkvm", "vioserial": "vioser"} {
 		for _, kind := range []string{".inf", ".cat", ".sys"} {
 			added["windows/setup/"+name+kind] = folder + "/" + o.release + "/amd64/" + name + kind
@@ -200,6 +203,13 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 			"[\\ControlSet001\\Services\\viostor\\StartOverride]\n\"0\"=dword:00000003\n", image)
 	}
 	noOverride := map[string]string{"/ControlSet001/Services/viostor/StartOverride/0": ""}
+	// CompactOS keeps programs in a form that ntfs-3g can't read.
+	packed := func(t *testing.T, c string) {
+		const overlay = "\x17\x00\x00\x80\x10\x00\x00\x00" + "\x01\x00\x00\x00\x02\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00"
+		for _, file := range []string{put(t, c+"/Windows/System32/cmd.exe", "cmd"), c + "/Windows/" + strings.ReplaceAll(strings.TrimPrefix(inStore, `\SystemRoot\`), `\`, "/")} {
+			must(t, unix.Setxattr(file, "system.ntfs_reparse_data", []byte(overlay), 0))
+		}
+	}
 	for name, c := range map[string]struct {
 		phony
 		outcome
@@ -221,8 +231,8 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 			phony{build: "14393", loaders: bothLoaders, compressed: true},
 			outcome{release: "2k16"}, "Windows Server 2016",
 		},
-		"Windows 11 that has the drivers": {
-			phony{build: "22631", product: "WinNT", loaders: []string{windowsLoader}, system: service(inStore),
+		"Windows 11 that has the drivers, and packs its programs": {
+			phony{build: "22631", product: "WinNT", loaders: []string{windowsLoader}, system: service(inStore), mounted: packed,
 				files: map[string]string{"Windows/System32/DriverStore/FileRepository/viostor.inf_amd64_1a2b/viostor.sys": "newer"}},
 			outcome{release: "w11", image: inStore, system: noOverride}, "Windows 11 has viostor already",
 		},
@@ -375,6 +385,9 @@ scsi0:1.fileName = "data.vmdk"
 	outcome{release: "2k25"}.check(t, p, system, disks+"disk0.raw")
 	if !bytes.Equal(get(t, disks+"disk1.raw"), get(t, data)) {
 		t.Error("the second disk has changed")
+	}
+	if said, code := pollux(t, "guest", "import", "copy", vmx, "--config", config, "--hosts", "a", "--virtio-win", medium, anyHost, "-o", "json"); code != 0 || !strings.Contains(said, `"what": "first start"`) {
+		t.Errorf("for a script, exit code %d: %s", code, said)
 	}
 	again, said, code := importDisk(t, medium, disks+"disk0.raw")
 	if code != 0 || !strings.Contains(said, "has viostor already") {

@@ -61,6 +61,8 @@ func get(t *testing.T, path string) []byte {
 	return b
 }
 
+const library = "WdfCoInstaller01011.dll"
+
 // iso makes one like virtio-win's. Each file has its own path as its content.
 func iso(t *testing.T, releases ...string) string {
 	t.Helper()
@@ -79,8 +81,12 @@ func iso(t *testing.T, releases ...string) string {
 	for _, f := range files {
 		put(t, filepath.Join(dir, "tree", f), f)
 	}
+	for _, r := range releases { // a library that several drivers share, as one file with several names
+		first := put(t, filepath.Join(dir, "tree/NetKVM", r, "amd64", library), library)
+		must(t, os.Link(first, filepath.Join(dir, "tree/vioserial", r, "amd64", library)))
+	}
 	path := filepath.Join(dir, "virtio-win.iso")
-	run(t, "", "xorriso", "-as", "mkisofs", "-quiet", "-J", "-r", "-o", path, filepath.Join(dir, "tree"))
+	run(t, "", "xorriso", "-as", "mkisofs", "-quiet", "-J", "-r", "--hardlinks", "-o", path, filepath.Join(dir, "tree"))
 	must(t, os.Chmod(path, 0o600))
 	return path
 }
