@@ -145,7 +145,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 		})()
 		copyAll := p.store.Backup
 		if o.Stream && o.MemoryRoom > 0 {
-			copyAll = (&snapshot{p: p, memory: link.MemoryStream{Conn: f}, room: o.MemoryRoom}).take
+			copyAll = (&snapshot{p: p, memory: link.MemoryStream{Conn: f}, room: o.MemoryRoom, alone: o.Alone}).take
 		}
 		err := copyAll(ctx, to, func(done, all int64) {
 			p.backups.set(func(b *link.Backup) { b.Bytes, b.Of = done, all })

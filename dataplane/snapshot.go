@@ -25,10 +25,10 @@ type snapshot struct {
 	p      *process
 	memory link.MemoryStream
 	room   int64 // for the fork, in bytes
+	alone  bool  // see link.Order
 
 	ctx    context.Context
 	tell   func(done, all int64)
-	alone  bool // the guest ran here when the order came
 	header suspend.Header
 
 	copied *fork.Copy // of a guest that runs here
@@ -40,7 +40,7 @@ type snapshot struct {
 
 // take is store.Store.Backup with the memory.
 func (s *snapshot) take(ctx context.Context, to []store.Target, tell func(done, all int64)) error {
-	s.ctx, s.tell, s.alone = ctx, tell, s.p.roles.Engine() != nil
+	s.ctx, s.tell = ctx, tell
 	fixed, err := s.p.store.FixedStamps(ctx.Err)
 	if err != nil {
 		return err

@@ -94,6 +94,8 @@ type Order struct {
 	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
 	// MemoryRoom, in a backup order with Stream, asks for the guest's memory, too. So many bytes may be kept meanwhile of what the guest overwrites.
 	MemoryRoom int64 `json:"memory_room,omitempty"`
+	// Alone, with MemoryRoom, says that the guest runs in this process, and may stand still. One that is taken over meanwhile is not made to.
+	Alone bool `json:"alone,omitempty"`
 }
 
 // Hello introduces a process.

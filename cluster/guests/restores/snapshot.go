@@ -155,7 +155,7 @@ func (d *Desk) backUp(ctx context.Context, j *job, a pact.Assignment, dir string
 	var conn *os.File
 	if names := keeper.Series(a.Guest, a.Spec); m != nil {
 		set.Memory = m
-		told, conn, err = p.StreamWithMemory(dir, names, m.room)
+		told, conn, err = p.StreamWithMemory(dir, names, m.room, a.Mode != pact.Protected)
 	} else {
 		told, conn, err = p.Stream(dir, names, f != nil)
 	}

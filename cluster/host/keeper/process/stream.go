@@ -14,12 +14,12 @@ func (p *Process) Stream(path string, names []string, near bool) (*BackupJob, *o
 	return p.stream(path, names, func(o *link.Order) { o.Near = near })
 }
 
-// StreamWithMemory is Stream with the guest's memory of the same moment. room is link.Order.MemoryRoom.
-func (p *Process) StreamWithMemory(path string, names []string, room int64) (*BackupJob, *os.File, error) {
+// StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are link.Order's MemoryRoom and Alone.
+func (p *Process) StreamWithMemory(path string, names []string, room int64, alone bool) (*BackupJob, *os.File, error) {
 	if !p.Follows(link.BackupMemory) { // until level 3
 		return nil, nil, errors.New("the guest's process is of an earlier version, which can't tell its memory: bring it to the installed one with `pollux guest renew`")
 	}
-	return p.stream(path, names, func(o *link.Order) { o.MemoryRoom = room })
+	return p.stream(path, names, func(o *link.Order) { o.MemoryRoom, o.Alone = room, alone })
 }
 
 func (p *Process) stream(path string, names []string, complete func(*link.Order)) (job *BackupJob, conn *os.File, err error) {
