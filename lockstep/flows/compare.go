@@ -90,7 +90,7 @@ func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 		return
 	}
 	f := c.flow(s.key)
-	if f == nil {
+	if f == nil || s.flags&syn != 0 && f.openedBefore(s.sequence) {
 		return
 	}
 	if s.flags&syn != 0 && !f.opens(who, s.sequence) {

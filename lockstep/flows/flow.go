@@ -55,6 +55,11 @@ func (p *piece) end() uint32 { return p.at + uint32(max(len(p.data), 1)) }
 // after compares positions, which wrap around.
 func after(a, b uint32) bool { return int32(a-b) > 0 }
 
+// openedBefore reports that a SYN repeats one from before the common state, which the peer has acknowledged.
+func (f *flow) openedBefore(sequence uint32) bool {
+	return !f.fresh && f.peer.heard && f.peer.answers == sequence+1
+}
+
 // opens reports that a SYN belongs to this connection, and not to a later one between the same ports.
 func (f *flow) opens(who Side, sequence uint32) bool {
 	s := &f.sides[who]

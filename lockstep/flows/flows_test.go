@@ -97,6 +97,7 @@ func TestWhatIsADifference(t *testing.T) {
 		"the guest has lost a segment":        {[]step{guest(7, "a"), other(7, "abc"), guest(9, "c")}, "1 1 0 0s"},
 		"the copy repeats what is settled":    {[]step{other(3, "old!"), has(7), pass(time.Hour), guest(7, "a"), other(7, "a")}, "1 1 0 1h0m0s"},
 		"the copy repeats before an answer":   {[]step{other(3, "old!"), guest(7, "a"), other(7, "a")}, "1 1 0 0s"},
+		"the copy repeats an earlier SYN":     {[]step{has(7), flag(Copy, 6, syn), guest(7, "a"), other(7, "a"), pass(time.Hour)}, "1 1 0 1h0m0s"},
 		"other content":                       {[]step{both(wire{sequence: 6, flags: psh, data: "a"}), pass(time.Second), guest(7, "ab"), other(7, "aX"), pass(time.Minute), peer(1)}, "1 1 0 1s port 5432: the content of an answer"},
 		"no answer":                           {[]step{guest(7, "a"), giveUp, other(7, "a")}, "0 0 0 0s owed port 5432: only the guest has sent something"},
 		"no answer to what it has not taken":  {[]step{asks(0, "q"), says(Guest, wire{answers: 1, flags: ack, data: "a"}), giveUp}, "0 0 0 0s limit: the copy has not taken all that the guest has received"},
