@@ -108,8 +108,8 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 			}
 		}, nil, 0, errUnheard.Error()},
 		"the fork is too slow": {nil, func(r *forkRig) {
-			for range fork.TrafficBytes>>22 + 1 {
-				r.speaks(many(4 << 20)...)
+			for range fork.TrafficBytes>>20 + 1 {
+				r.speaks(many(1 << 20)...)
 			}
 		}, fork.TrafficBytes/len(frame) - 1, "has not kept up"},
 		"the stream is resumed": {nil, func(r *forkRig) {
