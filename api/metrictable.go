@@ -21,6 +21,7 @@ var metricTable = []metric{
 	{"pollux_guest_backup_bytes", gauge, []string{"guest"}, "What the files of that backup take."},
 	{"pollux_guest_backup_duration_seconds", gauge, []string{"guest"}, "How long the copying took."},
 	{"pollux_guest_backup_deadline_timestamp_seconds", gauge, []string{"guest"}, "When the next backup is overdue, where the guest has a plan."},
+	{"pollux_guest_export_room_used_ratio", gauge, []string{"guest"}, "How much of its room an export of the guest's disks has used, while there is one. It ends at 1."},
 	{"pollux_site_copy_timestamp_seconds", gauge, []string{"site", "direction", "guest"}, "The moment that the guest's newest whole copy holds, which has gone to a site or has come from it."},
 	{"pollux_site_copy_overdue", gauge, []string{"site", "direction", "guest"}, "1: that copy is older than the site's settings allow, or missing for longer."},
 	{"pollux_guest_drill_state", gauge, []string{"guest", "state"}, "1, with the state of the guest's last drill as a label."},

@@ -40,6 +40,7 @@ func (e *exposition) cluster(v view) {
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
 		e.diskCopies(&g)
 		e.backups(g.Name, g.Backups)
+		e.export(g.Name, g.Exported())
 		e.drills(g.Name, g.Drill)
 	}
 	e.sites(v.Sites)

@@ -60,6 +60,8 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "POST /api/v1/guests/{name}/dump", allow: admins, answer: s.dump},
 		{pattern: "POST /api/v1/guests/{name}/backup", allow: admins, answer: s.backup},
 		{pattern: "POST /api/v1/guests/{name}/backup-stop", allow: staff, answer: s.stopBackup},
+		{pattern: "POST /api/v1/guests/{name}/export", allow: admins, answer: s.export},
+		{pattern: "POST /api/v1/guests/{name}/export-stop", allow: staff, answer: s.stopExport},
 		{pattern: "POST /api/v1/guests/{name}/backup-plan", allow: admins, answer: s.setBackupPlan},
 		{pattern: "DELETE /api/v1/guests/{name}/backup-plan", allow: admins, answer: s.removeBackupPlan},
 		{pattern: "POST /api/v1/guests/{name}/backup-run", allow: admins, answer: s.runBackupPlan},

@@ -48,6 +48,8 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/dump":               "administrator",
 	"POST /api/v1/guests/{name}/backup":             "administrator",
 	"POST /api/v1/guests/{name}/backup-stop":        "operator administrator",
+	"POST /api/v1/guests/{name}/export":             "administrator",
+	"POST /api/v1/guests/{name}/export-stop":        "operator administrator",
 	"POST /api/v1/guests/{name}/backup-plan":        "administrator",
 	"DELETE /api/v1/guests/{name}/backup-plan":      "administrator",
 	"POST /api/v1/guests/{name}/backup-run":         "administrator",
@@ -131,10 +133,10 @@ var allowed = map[string]string{
 	"POST /api/v1/deposit/offer":                    "anybody",
 	"POST /api/v1/deposit/bytes/{guest}/{sum}/{at}": "anybody",
 	"POST /api/v1/deposit/sums/{guest}/{sum}/{at}":  "anybody",
-	"GET /livez":                                    "anybody",
-	"GET /metrics":                                  "viewer auditor operator administrator",
-	"GET /readyz":                                   "viewer auditor operator administrator",
-	"/":                                             "viewer auditor operator administrator",
+	"GET /livez":   "anybody",
+	"GET /metrics": "viewer auditor operator administrator",
+	"GET /readyz":  "viewer auditor operator administrator",
+	"/":            "viewer auditor operator administrator",
 }
 
 // answers to those who may not ask, by caller. Every caller has a row: what he gets where he is not let in.

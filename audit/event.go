@@ -52,6 +52,8 @@ const (
 	GuestSnapshot Kind = "guest-snapshot"
 	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
+	// An export of the guest's disks on this host is over: reason, seconds, kept_bytes.
+	GuestExport Kind = "guest-export"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
 	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
@@ -63,7 +65,7 @@ const (
 // Kinds are all of them.
 func Kinds() []Kind {
 	return []Kind{
-		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
+		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, GuestExport, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestRestore, GuestSnapshot,
 		GuestSuspend,

@@ -25,7 +25,11 @@ func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)
 	ram := p.machine.RAM()
 	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store.Readers(), limits.RoomBytes)
-	p.roles.Side().Fork(o)
+	if p.exports.underWay() != nil {
+		o.Drop(link.ErrExported)
+	} else {
+		p.roles.Side().Fork(o)
+	}
 	p.watchers.Go(func() {
 		defer cancel()
 		p.log.Info("a fork is over", zap.NamedError("why", o.Serve()))

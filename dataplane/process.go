@@ -54,6 +54,7 @@ type process struct {
 	exit      chan int
 	stopped   chan struct{} // closed when the process ends
 	ending    sync.Once
+	exports   exports
 	life      life
 	thaw      thawer
 	backups   backups

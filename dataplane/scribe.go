@@ -31,7 +31,7 @@ const (
 
 // What a process may write of. The rest is others' to say.
 var scribeKinds = []audit.Kind{
-	audit.GuestStart, audit.GuestStop, audit.GuestReset, audit.GuestKept, audit.GuestDump, audit.GuestBackup, audit.Protect, audit.GoSolo, audit.RoleChange,
+	audit.GuestStart, audit.GuestStop, audit.GuestReset, audit.GuestKept, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.Protect, audit.GoSolo, audit.RoleChange,
 	audit.Takeover, audit.Switchover, audit.Surrender, audit.Fault, audit.Heal, audit.DiskMark, audit.Operator,
 	audit.GuestSuspend,
 }

@@ -35,6 +35,7 @@ func (p *process) follows() []string {
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
+	all = append(all, link.OrderExport)
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
@@ -107,7 +108,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}
 	var err error
 	switch {
-	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop:
+	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop, o.Kind == link.OrderExportStop:
 		p.events.Note(audit.Operator, detail) // stopping never waits for the log
 	case !o.Again:
 		err = log(audit.Operator, detail)
@@ -147,6 +148,11 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderFork:
 		p.serveFork(o.Fork, file)
 		file = nil
+	case link.OrderExport:
+		p.serveExport(o.Fork, file)
+		file = nil
+	case link.OrderExportStop:
+		p.exports.stop(o.Why)
 	case link.OrderKill:
 		e.Kill("by order")
 	case link.OrderBalloon:
@@ -290,6 +296,7 @@ func (p *process) status() link.Status {
 	p.tellRoom(&s, fencing.Boot())
 	p.tellLife(&s)
 	p.backups.tell(&s)
+	p.exports.tell(&s)
 	p.tellFreeze(&s)
 	p.saved.tell(&s)
 	if s.TimingsUs == nil {

@@ -30,6 +30,12 @@ func (s *Side) Fork(o *fork.Origin) {
 	s.fork.Store(o)
 }
 
+// Forked says that a fork lasts, whose place another one would take.
+func (s *Side) Forked() bool {
+	o := s.fork.Load()
+	return o != nil && !o.Dropped()
+}
+
 // dropFork gives the fork up, if there is one; s.mu is held. It waits for nothing.
 func (s *Side) dropFork(why error) {
 	if o := s.fork.Swap(nil); o != nil {

@@ -54,6 +54,10 @@ test)
 parts)
 	need prometheus prometheus # has promtool
 	need slapd slapd
+	# Backup programs.
+	need restic restic
+	need nbdcopy libnbd-bin
+	need qemu-nbd qemu-utils
 	# Proxies in front of the console.
 	need nginx nginx
 	need apache2 apache2

@@ -46,6 +46,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", planForm),
 	"DELETE /api/v1/guests/{name}/backup-plan":   doneTo("ehr-web", "no-backup-plan", nil),
 	"POST /api/v1/guests/{name}/backup-run":      doneTo("ehr-web", "backup-run", nil),
+	"POST /api/v1/guests/{name}/export-stop":     doneTo("exported", "export-stop", nil),
 	"POST /api/v1/guests/{name}/backup-stop":     doneTo("ehr-db", "backup-stop", nil),
 	"POST /api/v1/guests/{name}/hardware":        doneTo("reports", "hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "disks": {"1024, 0.5"}}),
 	"POST /api/v1/guests/{name}/cpu":             doneTo("reports", "cpu", url.Values{"policy": {"pair"}}),
@@ -89,6 +90,7 @@ var leftOut = map[string]string{
 	"POST /api/v1/trials":                "the guest of a trial is there for as long as the program that has asked: `pollux qualify`",
 	"POST /api/v1/members/{name}/survey": "a question: the form of a new guest asks it",
 	"POST /api/v1/members/{name}/link":   "it loads a link to measure it, for `pollux qualify`",
+	"POST /api/v1/guests/{name}/export":  "its reader is a program on the host: `pollux guest export`",
 	"POST /api/v1/qualifications":        "`pollux qualify` tells its result",
 	"POST /api/v1/memory-errors":         "a machine's own tools report its errors",
 	"POST /api/v1/host-shutdown":         "a machine asks it when it shuts down. Maintenance is for people",
@@ -139,6 +141,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 		site.Set("/guests/crashed", crashed)
+		site.Set("/guests/exported", exported)
 		site.Set("/guests/kept", withSnapshot)
 		site.Set("/guests/asleep", asleep)
 		w := New(site, nil)

@@ -113,7 +113,7 @@ var orders = []order[*console.Guest]{
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
 			return map[string]any{"directory": q.Get("directory"), "series": !strings.HasSuffix(q.Get("holds"), "as raw files")}, nil
 		}},
-	stopBackupOrder, runPlanOrder, removePlanOrder,
+	stopBackupOrder, stopExportOrder, runPlanOrder, removePlanOrder,
 	{ID: "dump", Rare: true, Title: "Write its memory to a file", Admin: true, Notice: "The memory of %[1]s, which stands still after a crash, is written to a new file on %[2]s.", fits: stands,
 		Fields: []guestField{{Name: "path", Label: "File on the host", Must: true}}, body: text("path")},
 	drillOrder, stopDrillOrder,

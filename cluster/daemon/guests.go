@@ -6,6 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
@@ -22,6 +23,7 @@ type Guests struct {
 	Agents     *agents.Agents     // asks the agents in them
 	Consoles   *consoles.Consoles // reads what they have written to their consoles
 	Backups    *backupjobs.Jobs   // carries out their plans for backups
+	Exports    *exports.Exports   // gives backup programs a moment of their disks
 	Faults     *trials.Faults     // has faults happen to them
 	Trials     *trials.Trials     // keeps those that are made to be taken over
 	Drills     *drills.Drills     // runs forks of their replicas
@@ -55,6 +57,7 @@ func (d *Daemon) newGuests() (g Guests) {
 		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
 		Signatures: d.signatures,
 	})
+	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators}
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.DiskJobs = restores.New(restores.Parts{
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,

@@ -87,6 +87,7 @@ type Order struct {
 	Near        bool       `json:"near,omitempty"`         // of a backup order with Stream: the daemon wants StreamNear
 	Input       []byte     `json:"input,omitempty"`        // that was typed
 	Lacks       string     `json:"lacks,omitempty"`        // why this host can't put the medium into the drive
+	Why         string     `json:"why,omitempty"`          // an export is stopped
 	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
@@ -197,6 +198,7 @@ type Status struct {
 	Dump *Dump  `json:"dump,omitempty"` // the last one that was ordered; nil: none
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
+	Export *Export `json:"export,omitempty"` // that is under way; nil: none
 
 	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
 	Memory *Memory `json:"memory,omitempty"`

@@ -21,7 +21,7 @@ func (p *program) guestCommand() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
-	cmd.AddCommand(p.guestShowCommand())
+	cmd.AddCommand(p.guestShowCommand(), p.guestExportCommand())
 	cmd.AddCommand(
 		p.guestCreateCommand(), p.guestImportCommand(), p.guestStartCommand(), p.guestStopCommand(), p.guestDeleteCommand(),
 		p.guestResetCommand(), p.guestDumpCommand(), p.guestBackupCommand(), p.guestAgentCommand(), p.guestConsoleCommand(), p.guestBalloonCommand(),

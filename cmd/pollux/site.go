@@ -31,8 +31,8 @@ If this site is lost, the other one takes its guests over.`,
 	return cmd
 }
 
-// siteSeconds reads the value of an option that is a time.
-func siteSeconds(option, text string) (int64, error) {
+// optionSeconds reads the value of an option that is a time.
+func optionSeconds(option, text string) (int64, error) {
 	d, err := parseTime(text, uint64(site.MaxTime/(24*time.Hour)))
 	if err != nil || d < time.Second {
 		return 0, usagef("--%s %s: give a time like 14d or 36h, up to ten years", option, text)
@@ -40,8 +40,8 @@ func siteSeconds(option, text string) (int64, error) {
 	return int64(d / time.Second), nil
 }
 
-// siteBytes reads the value of an option that is a size.
-func siteBytes(option, text string) (int64, error) {
+// optionBytes reads the value of an option that is a size.
+func optionBytes(option, text string) (int64, error) {
 	n, err := parseBytes(text)
 	if err != nil || n >= 1<<62 {
 		return 0, usagef("--%s %s: give a size like 500K, 20M or 2T", option, text)
@@ -51,7 +51,7 @@ func siteBytes(option, text string) (int64, error) {
 
 // setSite gives the order for the settings of a site.
 func (p *program) setSite(ctx context.Context, r console.SetSiteRequest, maxAge string) (_ *console.SiteSet, err error) {
-	if r.MaxAgeSeconds, err = siteSeconds("max-age", maxAge); err != nil {
+	if r.MaxAgeSeconds, err = optionSeconds("max-age", maxAge); err != nil {
 		return nil, err
 	}
 	if err := r.Complete(); err != nil {
@@ -82,10 +82,10 @@ The same command again changes the settings and replaces the token.`,
 		if from.Directory = filepath.Clean(dir); from.ReuseBackups != "" {
 			from.ReuseBackups = filepath.Clean(from.ReuseBackups)
 		}
-		if from.QuotaBytes, err = siteBytes("quota", quota); err != nil {
+		if from.QuotaBytes, err = optionBytes("quota", quota); err != nil {
 			return err
 		}
-		if from.KeepSeconds, err = siteSeconds("keep", keep); err != nil {
+		if from.KeepSeconds, err = optionSeconds("keep", keep); err != nil {
 			return err
 		}
 		to, err := newTokenFile(file)
@@ -126,7 +126,7 @@ goes on where it was. The same command again changes the settings, and needs no 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		r := console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: args[0], To: &to}}
 		if rate != "" {
-			if to.RateBytes, err = siteBytes("rate", rate); err != nil {
+			if to.RateBytes, err = optionBytes("rate", rate); err != nil {
 				return err
 			}
 		}

@@ -234,6 +234,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 		fmt.Fprintln(w, " ", describeCPU(c))
 	}
 	drillDetails(w, g.Drill)
+	exportDetails(w, g.Exported())
 	for _, p := range g.Processes {
 		fmt.Fprintf(w, "\nprocess %d on %s (%s)", p.PID, p.Host, p.Incarnation)
 		if p.Outdated {

@@ -76,6 +76,7 @@ func TestRoomsDependOneWay(t *testing.T) {
 		"dataplane": {"cmd", "member", "console", "api", "trial", "qualify", "v2v"},
 		"trial":     {"cmd", "dataplane", "qualify", "v2v"},
 		"v2v":       {"cmd", "member", "dataplane", "trial", "qualify", "console", "api", "lockstep", "replica"},
+		"export":    top,
 		"qualify":   {"cmd", "dataplane", "v2v"},
 	}
 	for path, p := range list(t) {

@@ -245,8 +245,8 @@ func (d *Drills) look(ctx context.Context, a pact.Assignment) error {
 		return nil
 	}
 	setup, unfit := d.check(a, s.Plan.Request)
-	if errors.Is(unfit, refusal.ErrUnreachable) {
-		return nil // the daemon has only just started
+	if errors.Is(unfit, refusal.ErrUnreachable) || errors.Is(unfit, keeper.ErrExported) {
+		return nil // the daemon has only just started, or the export comes first
 	}
 	r, err := d.claim(a, rand.Text(), s.Plan.Request)
 	if err != nil {

@@ -132,6 +132,8 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 		return d.p.Backups.ByHand(ctx, o.Guest, o.Path, o.Kind == BackupSeries)
 	case link.OrderBackupStop:
 		return d.p.Backups.StopHere(ctx, o.Guest)
+	case link.OrderExportStop:
+		return k.TellCopy(ctx, link.Order{Kind: o.Kind, Why: "it was stopped by order"})
 	case link.OrderDamage, link.OrderDiskFault, link.OrderLinkFault:
 		if o.Damage == nil && o.DiskFault == nil && o.LinkFault == nil {
 			return refusal.NoOrder(o.Kind)

@@ -77,6 +77,7 @@ var rules = map[string]rule{
 	link.OrderBackup:       {forAdministrators, true},
 	BackupSeries:           {forAdministrators, true},
 	link.OrderBackupStop:   {forOperators, false},
+	link.OrderExportStop:   {forOperators, false},
 	link.OrderRelease:      {forAdministrators, false},
 	link.OrderDamage:       {forAdministrators, true},
 	link.OrderDiskFault:    {forAdministrators, true},

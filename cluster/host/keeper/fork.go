@@ -11,10 +11,13 @@ import (
 
 // Forkable finds the process that is a guest's replica on this host, or says why there is none that could be forked.
 func (h *Host) Forkable(a pact.Assignment) (*process.Process, error) {
-	p := h.Keeper(a.Guest).Process(a.Replica)
-	switch {
-	case p == nil || !p.Ready():
-		return nil, fmt.Errorf("%w: the replica's process on %s", refusal.ErrUnreachable, h.Config.Name)
+	p, err := h.replica(a)
+	if err != nil {
+		return nil, err
+	}
+	switch _, status, _ := p.Said(); {
+	case status.Export != nil:
+		return nil, ErrExported
 	case !p.Follows(link.OrderFork):
 		return nil, fmt.Errorf("%w: %w", refusal.ErrRefused, process.ErrNoFork)
 	}

@@ -204,7 +204,7 @@ func TestPrometheus(t *testing.T) {
 
 	// Every metric of the manual is there, but for those of what this guest has not: a replica that is being filled, an objective, and copies of any
 	// kind. The tests of package api have a guest with all of these.
-	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|drill)|site_copy)_`)
+	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|export|drill)|site_copy)_`)
 	manual, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -59,25 +59,17 @@ func (h *Host) Fork(of *Process, c link.ForkConfig, medium pact.CDROM) (*Fork, e
 	if own.Confine.User != 0 { // as the guest's user it could use up the threads that the replica may have
 		c.Process.Confine.User, c.Process.Confine.Group = h.cfg.DataPlane.FirstUser+forkUser, 0
 	}
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	origin, socket, err := forkSockets()
 	if err != nil {
-		return nil, fmt.Errorf("make a socket for a fork: %w", err)
+		return nil, err
 	}
-	origin, socket := os.NewFile(uintptr(fds[0]), "fork"), os.NewFile(uintptr(fds[1]), "origin")
 	defer socket.Close()
 	f, err := startFork(of.program, c, socket, of.log)
 	if err != nil {
 		origin.Close()
 		return nil, fmt.Errorf("start the fork's process in a network namespace of its own: %w", err)
 	}
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	if of.hasEnded() {
-		origin.Close() // which the fork notices
-		return f, nil
-	}
-	of.orders = append(of.orders, link.Message{Order: &link.Order{Kind: link.OrderFork, Fork: &c.Limits}, File: origin})
-	of.wake()
+	of.orderFork(link.Order{Kind: link.OrderFork, Fork: &c.Limits}, origin)
 	return f, nil
 }
 

@@ -1,0 +1,141 @@
+// Package exports connects a reader on this host with a moment of a guest's disks, which the guest's replica keeps for as long as the connection lasts.
+// The daemon passes the bytes on and understands none of them.
+//
+// Invariants. An export begins only after the event log has it, and only while the host has memory to spare. Nothing is kept of it but in the
+// replica's process, whose status tells of it.
+package exports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/host/watch"
+	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Defaults and limits of an export's room, in bytes, and of its time.
+const (
+	DefaultRoom, minRoom, maxRoom = 1 << 30, 1 << 20, 1 << 40
+	DefaultTime, MaxTime          = 12 * time.Hour, 7 * 24 * time.Hour
+)
+
+const (
+	// memoryEvery is how often the host's memory is looked at.
+	memoryEvery = 100 * time.Millisecond
+	// grace is for how long after its time an export waits for a replica that hangs.
+	grace = 30 * time.Second
+)
+
+// Exports are this host's.
+type Exports struct {
+	Host    string
+	Node    *consensus.Node
+	Keepers *keeper.Host
+	Log     *operators.Log
+}
+
+// Limits fills in the defaults for what is 0, and says what is wrong.
+func Limits(roomBytes, seconds int64) (link.ForkLimits, error) {
+	l := link.ForkLimits{RoomBytes: cmp.Or(roomBytes, DefaultRoom), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
+	switch {
+	case l.RoomBytes < minRoom || l.RoomBytes > maxRoom:
+		return l, fmt.Errorf("an export's room is from 1 MiB to 1 TiB, not %d bytes", roomBytes)
+	case seconds < 0 || seconds > int64(MaxTime/time.Second):
+		return l, fmt.Errorf("an export's time is from 1 second to %d days", MaxTime/(24*time.Hour))
+	}
+	return l, nil
+}
+
+// check says why a host can't export a guest's disks.
+func check(host string, a pact.Assignment, l link.ForkLimits, memory diagnosis.Memory) error {
+	switch spare, known := memory.Spare(); {
+	case !a.Spec.KeepsState():
+		return fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
+	case a.Mode != pact.Protected:
+		return fmt.Errorf("%w: it is %s, and an export is made of its replica; `pollux guest backup` needs none", refusal.ErrUnprotected, a.Mode)
+	case a.Replica.Host != host:
+		return fmt.Errorf("%w: the guest's replica is on %s: give this order there", refusal.ErrRefused, a.Replica.Host)
+	case known && spare < uint64(l.RoomBytes):
+		return fmt.Errorf("%w: the export may take %d MiB of memory, and %s can spare %d MiB: give it less room, or free memory there", refusal.ErrRefused, l.RoomBytes>>20, host, spare>>20)
+	}
+	return nil
+}
+
+// Export is one that has begun. Carry or Close has to follow.
+type Export struct {
+	// Disks are the names of all that the guest has; "": that one is read-only.
+	Disks []string
+
+	replica *process.Process
+	socket  *os.File
+	time    time.Duration
+}
+
+// Begin has a guest's replica keep its disks as they are now.
+func (e *Exports) Begin(ctx context.Context, guest string, l link.ForkLimits, operator string) (*Export, error) {
+	a, err := e.Node.Find(guest)
+	if err != nil {
+		return nil, err
+	}
+	if err := check(e.Host, a, l, watch.ReadMemory("/proc")); err != nil {
+		return nil, err
+	}
+	x := &Export{time: l.Time}
+	if x.replica, err = e.Keepers.Exportable(a); err != nil {
+		return nil, err
+	}
+	if err := e.Log.Record(ctx, operator, guest, link.OrderExport, map[string]any{"room_bytes": l.RoomBytes, "seconds": l.Time.Seconds()}); err != nil {
+		return nil, err
+	}
+	for i, d := range a.Spec.AllDisks() {
+		if x.Disks = append(x.Disks, ""); !d.ReadOnly {
+			x.Disks[i] = disks.Name(a.Spec, i)
+		}
+	}
+	x.socket, err = x.replica.Export(l)
+	return x, err
+}
+
+// Close ends the export.
+func (x *Export) Close() { x.socket.Close() }
+
+// Carry connects the reader with the replica, until one of them or ctx has ended. It closes both.
+func (x *Export) Carry(ctx context.Context, reader net.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, x.time+grace)
+	defer cancel()
+	var both sync.WaitGroup
+	both.Go(func() {
+		_, _ = io.Copy(reader, x.socket)
+		cancel()
+	})
+	both.Go(func() {
+		// A replica that has gone has left its reason, which the reader is still to hear. So only the reader's end counts here.
+		_, _ = io.Copy(x.socket, reader)
+		_, _ = io.Copy(io.Discard, reader)
+		cancel()
+	})
+	for told := false; throttle.Sleep(ctx, memoryEvery); {
+		if spare, known := watch.ReadMemory("/proc").Spare(); known && spare == 0 && !told {
+			x.replica.Give(link.Order{Kind: link.OrderExportStop, Why: "the host runs short of memory, which its guests need"})
+			told = true
+		}
+	}
+	x.Close()
+	reader.Close()
+	both.Wait()
+}

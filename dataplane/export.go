@@ -1,0 +1,76 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+var (
+	errExportTime = errors.New("its time is over: give it more")
+	errForked     = errors.New("the replica is forked for a drill, a snapshot or another export: give the order again when that is over")
+)
+
+// exports has the one of this process.
+type exports struct{ last atomic.Pointer[export] }
+
+// export is a fork of the disks alone.
+type export struct {
+	*fork.Origin
+	told link.Export
+}
+
+// underWay is the export that lasts; nil: there is none.
+func (e *exports) underWay() *export {
+	if x := e.last.Load(); x != nil && !x.Dropped() {
+		return x
+	}
+	return nil
+}
+
+func (e *exports) stop(why string) {
+	if x := e.underWay(); x != nil {
+		x.Drop(errors.New(why))
+	}
+}
+
+func (e *exports) tell(s *link.Status) {
+	if x := e.underWay(); x != nil {
+		now := x.told
+		now.KeptBytes = now.RoomBytes - x.Room()
+		s.Export = &now
+	}
+}
+
+// serveExport keeps this replica's disks as they are now for the reader at the other end of a socket, who hears why if that can't be. The socket is
+// this process's from now on.
+func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
+	if socket == nil || limits == nil {
+		socket.Close()
+		p.roles.Refused("the order to export has come without its socket or its limits")
+		return
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)
+	now, noMemory := time.Now().UTC(), io.NewSectionReader(nil, 0, 0)
+	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store.Readers(), limits.RoomBytes), link.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
+	if side := p.roles.Side(); side.Forked() {
+		x.Drop(errForked)
+	} else {
+		side.Fork(x.Origin)
+		p.exports.last.Store(x)
+		p.change("")
+	}
+	p.watchers.Go(func() {
+		defer cancel()
+		why := x.Serve()
+		p.events.Note(audit.GuestExport, map[string]any{"reason": why.Error(), "seconds": time.Since(now).Seconds(), "kept_bytes": limits.RoomBytes - x.Room()})
+		p.change("")
+	})
+}

@@ -1,0 +1,45 @@
+package export
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/pollux-ha/pollux/replica/fork"
+)
+
+// Moment is a guest's disks as they were at one time.
+type Moment struct {
+	Disks []Disk
+	// Over is closed when they can't be read any more, and Why says why then.
+	Over <-chan struct{}
+	Why  func() error
+}
+
+// Disk is one of a Moment. Reads are within its size.
+type Disk struct {
+	Name string
+	io.ReaderAt
+	Size int64
+}
+
+// Open waits for the moment of the replica at the other end of a connection. names are those of all its disks; "": that one is left out.
+func Open(conn io.ReadWriter, names []string) (Moment, error) {
+	f, err := fork.Open(conn, 0)
+	if err != nil {
+		return Moment{}, err
+	}
+	disks, err := f.Disks()
+	if err != nil {
+		return Moment{}, err
+	}
+	if len(disks) != len(names) {
+		return Moment{}, fmt.Errorf("the replica has %d disks, and the guest %d: give the order again when the change of its hardware is over", len(disks), len(names))
+	}
+	m := Moment{Over: f.Done(), Why: f.Err}
+	for i, d := range disks {
+		if names[i] != "" {
+			m.Disks = append(m.Disks, Disk{names[i], d, d.Size()})
+		}
+	}
+	return m, nil
+}

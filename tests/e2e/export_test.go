@@ -1,0 +1,153 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/trial/demo"
+)
+
+// exporting is a cluster whose guest's disks are exported.
+type exporting struct{ drilling }
+
+// exports has backup programs read the disks of a protected guest that writes on. In the end the guest's host is switched off.
+func exports(t *testing.T, stage *demo.Stage, dir string) {
+	for _, need := range []string{"qemu-nbd", "nbdcopy"} {
+		if _, err := exec.LookPath(need); err != nil {
+			t.Skip("needs " + need + ": apt-get install qemu-utils libnbd-bin")
+		}
+	}
+	if _, err := os.Stat("/dev/fuse"); err != nil {
+		t.Skipf("needs fuse: %v", err)
+	}
+	g, err := stage.AwaitProtected(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := &exporting{drilling{Stage: stage, t: t, guest: g, replica: stage.Node(g.Replica)}}
+	if _, err := stage.Node(g.Primary).Command(t.Context(), "", "guest", "export", g.Name); !exits(err, 9) || !strings.Contains(err.Error(), "replica is on "+g.Replica) {
+		t.Errorf("on the host that runs the guest: %v", err)
+	}
+	x.ownMoment(dir)
+	x.endsWith("stopped by order", func() {
+		if out, err := x.command("--probe", "tcp:6379"); err == nil || !strings.Contains(out, "are being exported") {
+			t.Errorf("a drill during an export: %v\n%s", err, out)
+		}
+		x.must(x.Node("w").Command(t.Context(), "", "guest", "export", g.Name, "--stop"))
+	})
+	x.endsWith("more than the fork has room", func() {
+		for i := range 40 {
+			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
+		}
+	}, "--room", "1M")
+	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "32M"); !exits(err, 1) || !strings.Contains(err.Error(), "its time is over") {
+		t.Errorf("an export that nobody ends: %v", err)
+	}
+	if now, err := x.Fresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
+		t.Errorf("exports have cost the guest its protection: %+v, %v", now, err)
+	}
+	x.endsWith("takes the guest over", func() {
+		x.Ignore(g.Primary, true)
+		x.must("", x.Node(g.Primary).PowerOff())
+	})
+	x.await("an event for each export", func() bool {
+		out, _ := x.replica.Command(t.Context(), "", "events", "--kind", "guest-export", "-o", "json")
+		return strings.Count(out, `"kept_bytes"`) == 5
+	})
+	x.holds("mark", "after the moment")
+}
+
+func (x *exporting) must(out string, err error) string {
+	x.t.Helper()
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return out
+}
+
+func (x *exporting) set(key, value string) {
+	x.t.Helper()
+	if r, err := connect(x.t, x.Stage).Do("SET", key, value); err != nil || r.Text != "OK" {
+		x.t.Fatalf("%+v, %v", r, err)
+	}
+}
+
+// during has something happen while a script runs on an export.
+func (x *exporting) during(script string, happens func(), options ...string) (err error) {
+	x.t.Helper()
+	os.Remove(filepath.Join(x.Lab.Dir, "began"))
+	words := append(append([]string{"guest", "export", x.guest.Name}, options...), "--", "sh", "-ec", `cd "$0"; : > began; `+script, x.Lab.Dir)
+	var ordered sync.WaitGroup
+	ordered.Go(func() {
+		if _, err = x.replica.Command(x.t.Context(), "", words...); !x.exists("began") {
+			x.t.Errorf("the program has not begun: %v", err)
+		}
+	})
+	x.await("the program", func() bool { return x.exists("began") })
+	x.told("the export", func(e *console.Export) bool { return e != nil && e.Host == x.replica.Name })
+	happens()
+	ordered.Wait()
+	return err
+}
+
+// told waits until the witness tells something of the guest's export.
+func (x *exporting) told(what string, is func(*console.Export) bool) {
+	x.t.Helper()
+	x.await(what, func() bool {
+		g, err := x.Node("w").Client().Guest(x.t.Context(), x.guest.Name)
+		return err == nil && is(g.Exported())
+	})
+}
+
+// ownMoment has the guest write between a backup and an export, and during the export.
+func (x *exporting) ownMoment(dir string) {
+	dir = filepath.Join(dir, "exported")
+	x.must("", os.Mkdir(dir, 0o700))
+	x.must(x.replica.Command(x.t.Context(), "", "guest", "backup", x.guest.Name, "--to", dir))
+	image := filepath.Join(dir, x.guest.Name+"-disk0.1.qcow2")
+	x.set("mark", "before the moment")
+	began := time.Now()
+	x.must("", x.during(`until test -e written; do sleep 0.1; done; cp "$POLLUX_EXPORT/disk0.changed" .
+		read at n < disk0.changed; nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" - | head -c $((at + 4 * 1048576)) > disk0.raw`, func() {
+		x.t.Logf("the disks were compared in %v", time.Since(began))
+		x.set("mark", "after the moment")
+		x.told("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
+		if out := x.must(x.Node("w").Command(x.t.Context(), "", "guest", "status", x.guest.Name)); !strings.Contains(out, "are exported on "+x.replica.Name) {
+			x.t.Errorf("the status says\n%s", out)
+		}
+		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "written"), nil, 0o600))
+	}, "--since", image, "--room", "32M"))
+	x.told("the export's end", func(e *console.Export) bool { return e == nil })
+
+	disk, err := os.ReadFile(filepath.Join(x.Lab.Dir, "disk0.raw"))
+	x.must("", err)
+	list, err := os.ReadFile(filepath.Join(x.Lab.Dir, "disk0.changed"))
+	x.must("", err)
+	var changed []byte
+	for line := range strings.Lines(string(list)) {
+		var at, n int
+		if _, err := fmt.Sscan(line, &at, &n); err != nil || at+n > len(disk) {
+			x.t.Fatalf("changed are\n%s%v", list, err)
+		}
+		changed = append(changed, disk[at:][:n]...)
+	}
+	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || len(changed) > 1<<20 {
+		x.t.Errorf("the export is not of its moment, or these are not its changes:\n%s", list)
+	}
+}
+
+// endsWith has something happen in the middle of a backup that would never end, and expects it to end for that reason.
+func (x *exporting) endsWith(why string, happens func(), options ...string) {
+	x.t.Helper()
+	if err := x.during("sleep 3600", happens, append([]string{"--room", "32M"}, options...)...); !exits(err, 1) || !strings.Contains(err.Error(), why) {
+		x.t.Errorf("an export that should end because %q: %v", why, err)
+	}
+}

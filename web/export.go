@@ -1,0 +1,8 @@
+package web
+
+import "github.com/pollux-ha/pollux/console"
+
+var stopExportOrder = order[*console.Guest]{
+	ID: "export-stop", Title: "End the export", fits: func(g *console.Guest) bool { return g.Exported() != nil }, checked: true, body: plainly,
+	Notice: "The disks of %[1]s can't be read over NBD any more. A backup program that reads them is ended, and its backup is not whole.",
+}
