@@ -114,6 +114,8 @@ func TestDrills(t *testing.T) {
 		out, _ := d.replica.Command(t.Context(), "", "events", "--kind", "drill", "-o", "json")
 		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 1
 	})
+	t.Run("exports", func(t *testing.T) { exports(t, d.Stage, d.guest.Primary) })
+	d.countsOn()
 }
 
 // configure gives the replica's host the commands of the test.

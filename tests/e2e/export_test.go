@@ -18,8 +18,8 @@ import (
 // exporting is a cluster whose guest's disks are exported.
 type exporting struct{ drilling }
 
-// exports has backup programs read the disks of a protected guest that writes on. In the end the guest's host is switched off.
-func exports(t *testing.T, stage *demo.Stage, dir string) {
+// exports gives a guest that has lost a host its replica back, and has backup programs read its disks while it writes on. In the end it loses the other one.
+func exports(t *testing.T, stage *demo.Stage, lost string) {
 	for _, need := range []string{"qemu-nbd", "nbdcopy"} {
 		if _, err := exec.LookPath(need); err != nil {
 			t.Skip("needs " + need + ": apt-get install qemu-utils libnbd-bin")
@@ -28,15 +28,23 @@ func exports(t *testing.T, stage *demo.Stage, dir string) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skipf("needs fuse: %v", err)
 	}
+	stage.Ignore(lost, false)
+	if err := stage.Node(lost).Start(); err != nil {
+		t.Fatal(err)
+	}
 	g, err := stage.AwaitProtected(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	x := &exporting{drilling{Stage: stage, t: t, guest: g, replica: stage.Node(g.Replica)}}
+	x.await("the replica's host to know of it", func() bool {
+		now, err := x.replica.Client().Guest(t.Context(), g.Name)
+		return err == nil && now.Term == g.Term && now.State == g.State
+	})
 	if _, err := stage.Node(g.Primary).Command(t.Context(), "", "guest", "export", g.Name); !exits(err, 9) || !strings.Contains(err.Error(), "replica is on "+g.Replica) {
 		t.Errorf("on the host that runs the guest: %v", err)
 	}
-	x.ownMoment(dir)
+	x.ownMoment()
 	x.endsWith("stopped by order", func() {
 		if out, err := x.command("--probe", "tcp:6379"); err == nil || !strings.Contains(out, "are being exported") {
 			t.Errorf("a drill during an export: %v\n%s", err, out)
@@ -48,7 +56,7 @@ func exports(t *testing.T, stage *demo.Stage, dir string) {
 			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
 		}
 	}, "--room", "1M")
-	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "32M"); !exits(err, 1) || !strings.Contains(err.Error(), "its time is over") {
+	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "its time is over") {
 		t.Errorf("an export that nobody ends: %v", err)
 	}
 	if now, err := x.Fresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
@@ -108,15 +116,16 @@ func (x *exporting) told(what string, is func(*console.Export) bool) {
 }
 
 // ownMoment has the guest write between a backup and an export, and during the export.
-func (x *exporting) ownMoment(dir string) {
-	dir = filepath.Join(dir, "exported")
-	x.must("", os.Mkdir(dir, 0o700))
+func (x *exporting) ownMoment() {
+	dir, err := os.MkdirTemp("/var/tmp", "pollux-export") // where hosts let people write
+	x.must("", err)
+	defer os.RemoveAll(dir)
 	x.must(x.replica.Command(x.t.Context(), "", "guest", "backup", x.guest.Name, "--to", dir))
 	image := filepath.Join(dir, x.guest.Name+"-disk0.1.qcow2")
 	x.set("mark", "before the moment")
 	began := time.Now()
 	x.must("", x.during(`until test -e written; do sleep 0.1; done; cp "$POLLUX_EXPORT/disk0.changed" .
-		read at n < disk0.changed; nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" - | head -c $((at + 4 * 1048576)) > disk0.raw`, func() {
+		set -- $(tail -1 disk0.changed); nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" - | head -c $(($1 + $2 + 1048576)) > disk0.raw`, func() {
 		x.t.Logf("the disks were compared in %v", time.Since(began))
 		x.set("mark", "after the moment")
 		x.told("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
@@ -124,7 +133,7 @@ func (x *exporting) ownMoment(dir string) {
 			x.t.Errorf("the status says\n%s", out)
 		}
 		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "written"), nil, 0o600))
-	}, "--since", image, "--room", "32M"))
+	}, "--since", image, "--room", "64M"))
 	x.told("the export's end", func(e *console.Export) bool { return e == nil })
 
 	disk, err := os.ReadFile(filepath.Join(x.Lab.Dir, "disk0.raw"))
@@ -139,7 +148,7 @@ func (x *exporting) ownMoment(dir string) {
 		}
 		changed = append(changed, disk[at:][:n]...)
 	}
-	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || len(changed) > 1<<20 {
+	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
 		x.t.Errorf("the export is not of its moment, or these are not its changes:\n%s", list)
 	}
 }
@@ -147,7 +156,7 @@ func (x *exporting) ownMoment(dir string) {
 // endsWith has something happen in the middle of a backup that would never end, and expects it to end for that reason.
 func (x *exporting) endsWith(why string, happens func(), options ...string) {
 	x.t.Helper()
-	if err := x.during("sleep 3600", happens, append([]string{"--room", "32M"}, options...)...); !exits(err, 1) || !strings.Contains(err.Error(), why) {
+	if err := x.during("sleep 3600", happens, append([]string{"--room", "64M"}, options...)...); !exits(err, 1) || !strings.Contains(err.Error(), why) {
 		x.t.Errorf("an export that should end because %q: %v", why, err)
 	}
 }
