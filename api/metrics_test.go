@@ -56,6 +56,7 @@ func crowd(guests int) view {
 		}
 		v.status.Guests = append(v.status.Guests, console.Guest{Name: name, State: "protected", Desired: pact.DesiredRunning, Processes: []console.Process{{Host: "a", Status: s}, {Host: "b", Status: s}}})
 		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}
+		s.Export = &link.Export{KeptBytes: 1, RoomBytes: 4}
 		v.status.Guests[i].Snapshots = []console.Snapshot{{Host: "b", Bytes: 100}, {Host: "b", Bytes: 23}}
 		v.status.Guests[i].DiskJobs = []console.DiskJob{{Kind: "clone", Bytes: 1, OfBytes: 2}}
 		v.status.Guests[i].Drill = &drill.Status{Record: drill.Record{Last: &drill.Result{State: drill.Failed}, Passed: time.Unix(3000, 0), AnswerSeconds: 0.5}}
@@ -95,6 +96,7 @@ func TestMetrics(t *testing.T) {
 		`pollux_site_copy_overdue{site="north",direction="from",guest="lab"} 1`,
 		`pollux_guest_backup_duration_seconds{guest="guest-1"} 2.5`,
 		`pollux_guest_backup_deadline_timestamp_seconds{guest="guest-1"} 2000`,
+		`pollux_guest_export_room_used_ratio{guest="guest-1"} 0.25`,
 		`pollux_guest_drill_state{guest="guest-1",state="failed"} 1`,
 		`pollux_guest_drill_passed_timestamp_seconds{guest="guest-1"} 3000`,
 		`pollux_guest_drill_answer_seconds{guest="guest-1"} 0.5`,

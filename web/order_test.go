@@ -180,13 +180,14 @@ func TestSettingsAreToldAsTheyAre(t *testing.T) {
 // Every order of the command line about a guest has a button.
 func TestEveryOrderIsOffered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting"})
+	site.Set("/guests/exported", exported)
 	for _, who := range []struct {
 		role       string
 		all, admin bool
 	}{{"administrator", true, true}, {"operator", true, false}, {"viewer", false, false}} {
 		site.Set("/session", invented.M{"name": "x", "role": who.role})
 		pages := ""
-		for _, g := range []string{"ehr-web", "ehr-db", "reports", "pacs", "crashed", "waits", "asleep"} {
+		for _, g := range []string{"ehr-web", "ehr-db", "reports", "pacs", "exported", "crashed", "waits", "asleep"} {
 			_, page := get(t, New(site, nil), "/guests/"+g)
 			pages += page
 		}

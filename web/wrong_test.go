@@ -30,6 +30,7 @@ func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 			site := invented.Night().WithPast(time.Now())
 			site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 			site.Set("/guests/crashed", crashed)
+			site.Set("/guests/exported", exported)
 			site.Set("/guests/kept", withSnapshot)
 			site.Set("/guests/asleep", asleep)
 			answer := post(New(refusing{site}, nil), g.post, fields)

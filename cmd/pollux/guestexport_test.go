@@ -1,0 +1,24 @@
+package main
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestWhatIsWrongWithAnExportsCommandLine(t *testing.T) {
+	for words, want := range map[string]string{
+		"": "behind --", "ehr restic": "behind --", "-- ehr restic": "behind --", "../x": "a guest's name", "ehr --sums f": "name one behind",
+		"ehr --room 0": "room is from", "ehr --room much": "give a size", "ehr --timeout 8d": "to 7 days", "ehr --stop --room 1G": "goes with nothing", "ehr --stop -- true": "goes with nothing",
+	} {
+		var out bytes.Buffer
+		cmd := (&program{}).rootCommand()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		cmd.SetArgs(append([]string{"--socket", filepath.Join(t.TempDir(), "none"), "guest", "export"}, strings.Fields(words)...))
+		if err := cmd.ExecuteContext(t.Context()); exitCode(err) != exitUsage || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", words, err, want)
+		}
+	}
+}
