@@ -63,6 +63,7 @@ var commandLines = map[string]string{
 	"backup plan set":       "ehr --to /srv --when SCHEDULE --zone UTC",
 	"backup stop":           "ehr",
 	"guest backup":          "ehr /srv --dry-run",
+	"guest export":          "ehr --stop",
 	"guest drill":           "ehr --address 10.0.0.5/24 --probe tcp:443 --dry-run",
 	"guest balloon":         "ehr 64M",
 	"guest cdrom":           "ehr --eject",

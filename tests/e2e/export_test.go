@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/trial/demo"
+	"github.com/pollux-ha/pollux/trial/testbed"
 )
 
 // exporting is a cluster whose guest's disks are exported.
@@ -45,6 +47,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 		t.Errorf("on the host that runs the guest: %v", err)
 	}
 	x.ownMoment()
+	x.killed()
 	x.endsWith("stopped by order", func() {
 		if out, err := x.command("--probe", "tcp:6379"); err == nil || !strings.Contains(out, "are being exported") {
 			t.Errorf("a drill during an export: %v\n%s", err, out)
@@ -68,7 +71,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 	})
 	x.await("an event for each export", func() bool {
 		out, _ := x.replica.Command(t.Context(), "", "events", "--kind", "guest-export", "-o", "json")
-		return strings.Count(out, `"kept_bytes"`) == 5
+		return strings.Count(out, `"kept_bytes"`) == 6
 	})
 	x.holds("mark", "after the moment")
 }
@@ -151,6 +154,28 @@ func (x *exporting) ownMoment() {
 	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
 		x.t.Errorf("the export is not of its moment, or these are not its changes:\n%s", list)
 	}
+}
+
+// killed has the command die, which must leave no export and no server.
+func (x *exporting) killed() {
+	servers := func() bool {
+		all, err := x.replica.Processes()
+		x.must("", err)
+		return slices.ContainsFunc(all, func(p testbed.Process) bool {
+			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID))
+			line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID)) // which one that has ended does not have
+			return string(name) == "qemu-nbd\n" && len(line) > 0
+		})
+	}
+	err := x.during(`until test -e kill; do sleep 0.1; done; kill -9 $PPID`, func() {
+		x.await("a server", servers)
+		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "kill"), nil, 0o600))
+	}, "--room", "64M")
+	if err == nil {
+		x.t.Error("the command has outlived SIGKILL")
+	}
+	x.told("the end of its export", func(e *console.Export) bool { return e == nil })
+	x.await("the end of its servers", func() bool { return !servers() })
 }
 
 // endsWith has something happen in the middle of a backup that would never end, and expects it to end for that reason.
