@@ -14,7 +14,6 @@ import (
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/trial/demo"
-	"github.com/pollux-ha/pollux/trial/testbed"
 )
 
 // exporting is a cluster whose guest's disks are exported.
@@ -159,12 +158,10 @@ func (x *exporting) ownMoment() {
 // killed has the command die, which must leave no export and no server.
 func (x *exporting) killed() {
 	servers := func() bool {
-		all, err := x.replica.Processes()
-		x.must("", err)
-		return slices.ContainsFunc(all, func(p testbed.Process) bool {
-			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID))
-			line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID)) // which one that has ended does not have
-			return string(name) == "qemu-nbd\n" && len(line) > 0
+		all, _ := filepath.Glob("/proc/[0-9]*/cmdline") // commands are not among the machine's processes
+		return slices.ContainsFunc(all, func(path string) bool {
+			line, _ := os.ReadFile(path)
+			return bytes.HasPrefix(line, []byte("qemu-nbd\x00")) && bytes.Contains(line, []byte(x.Lab.Dir))
 		})
 	}
 	err := x.during(`until test -e kill; do sleep 0.1; done; kill -9 $PPID`, func() {
