@@ -48,6 +48,8 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/dump":               "administrator",
 	"POST /api/v1/guests/{name}/backup":             "administrator",
 	"POST /api/v1/guests/{name}/backup-stop":        "operator administrator",
+	"POST /api/v1/guests/{name}/export":             "administrator",
+	"POST /api/v1/guests/{name}/export-stop":        "operator administrator",
 	"POST /api/v1/guests/{name}/backup-plan":        "administrator",
 	"DELETE /api/v1/guests/{name}/backup-plan":      "administrator",
 	"POST /api/v1/guests/{name}/backup-run":         "administrator",

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/suspend"
 )
 
-// forkLook is how often a snapshot looks whether the fork of a drill has ended.
+// forkLook is how often a snapshot looks whether the fork of a drill or an export has ended.
 const forkLook = 100 * time.Millisecond
 
 var errSnapshotRoom = errors.New("the guest has overwritten more meanwhile than this host's memory has room to keep: free memory there, or choose a quieter hour")
