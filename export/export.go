@@ -141,11 +141,12 @@ func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) erro
 		case <-alive.Done():
 		}
 	})
-	root, err := mount(m.Disks, serving.Done())
+	root, unmounted, err := mount(m.Disks, serving.Done())
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+	running.Go(unmounted)
 	var all []Served
 	for _, d := range m.Disks {
 		s := Served{Disk: d.Name, SizeBytes: d.Size, Socket: filepath.Join(e.o.Dir, d.Name+".nbd")}

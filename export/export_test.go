@@ -30,7 +30,7 @@ func newBench(t *testing.T) bench {
 	if _, err := exec.LookPath("nbdcopy"); err != nil || findTools() != nil {
 		t.Skip("needs nbdcopy and qemu-nbd: apt-get install qemu-utils libnbd-bin")
 	}
-	root, err := mount(nil, nil)
+	root, _, err := mount(nil, nil)
 	if err != nil {
 		t.Skipf("needs fuse: %v", err)
 	}

@@ -17,16 +17,16 @@ import (
 const readMax = 1 << 20
 
 // mount makes a read-only file system with a file for each disk, and returns its root. It has no place in any tree, so only who is given the root
-// finds it, and nothing stays of it however this process ends. A read that fails is answered once failing is closed.
-func mount(disks []Disk, failing <-chan struct{}) (*os.File, error) {
+// finds it, and nothing stays of it however this process ends. A read that fails is answered once failing is closed. wait returns when all have
+// let go of it, and no disk is read any more.
+func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), err error) {
 	device, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("open /dev/fuse: %w", err)
+		return nil, nil, fmt.Errorf("open /dev/fuse: %w", err)
 	}
-	root, err := detachedMount(device)
-	if err != nil {
+	if root, err = detachedMount(device); err != nil {
 		unix.Close(device)
-		return nil, fmt.Errorf("make a file system of FUSE: %w", err)
+		return nil, nil, fmt.Errorf("make a file system of FUSE: %w", err)
 	}
 	top := &fs.Inode{}
 	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: readMax, DisableXAttrs: true}, OnAdd: func(ctx context.Context) {
@@ -35,11 +35,12 @@ func mount(disks []Disk, failing <-chan struct{}) (*os.File, error) {
 		}
 	}}
 	// The library serves the device, and closes it when the last one has let go of the file system.
-	if _, err := fs.Mount(fmt.Sprint("/dev/fd/", device), top, options); err != nil {
+	server, err := fs.Mount(fmt.Sprint("/dev/fd/", device), top, options)
+	if err != nil {
 		root.Close()
-		return nil, fmt.Errorf("serve a file system of FUSE: %w", err)
+		return nil, nil, fmt.Errorf("serve a file system of FUSE: %w", err)
 	}
-	return root, nil
+	return root, server.Wait, nil
 }
 
 func detachedMount(device int) (*os.File, error) {

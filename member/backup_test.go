@@ -17,11 +17,14 @@ import (
 // hardware, and starts with it.
 func TestBackupAndHardware(t *testing.T) {
 	t.Parallel()
-	a, _, _ := trio(t)
+	a, b, _ := trio(t)
 	s := spec()
 	s.Disks = append(s.Disks, s.Disks[0])
 	a.make("g", s, protectedBy("a", "b"))
 	ctx := t.Context()
+	b.sees("it knows of its replica", protectedBy("a", "b"))
+	_, _, err := b.client.Export(ctx, "g", console.ExportRequest{RoomBytes: 1 << 20})
+	says(t, "an export of a process that knows none", err, console.CodeRefused, "of an earlier version")
 	dirs, err := os.MkdirTemp("/var/tmp", "pollux-backup") // no host lets people write into a file system of its own, as the test's is
 	if err != nil {
 		t.Fatal(err)

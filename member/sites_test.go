@@ -165,6 +165,10 @@ func TestACopyAtAnotherSite(t *testing.T) {
 			t.Errorf("%s with the other kind of token: %d", path, status)
 		}
 	}
+	user, err := console.NewUserClient("c@"+c.cfg.APIAddress, admin.Token)
+	p.ok(nil, err)
+	_, _, err = user.Export(ctx, "g", console.ExportRequest{})
+	says(t, "an export to an administrator's token", err, console.CodeRefused, "only to the host")
 	offer, err := json.Marshal(backups.Parcel{Guest: "../x", Series: strings.Repeat("0", 16), Number: 1, Images: []backups.Piece{{Disk: "vars", Bytes: 1 << 20, Sum: strings.Repeat("0", 64)}}})
 	p.ok(nil, err)
 	if _, a := deposit(t, c, token, token, "deposit/offer", offer); !strings.Contains(a.Refused, "a guest's name") {
