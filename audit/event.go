@@ -52,6 +52,8 @@ const (
 	GuestSnapshot Kind = "guest-snapshot"
 	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
+	// A process of the guest has got a disk or a network card for hot plug, or has given one up: device, slot, outcome.
+	GuestDevice Kind = "guest-device"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
 	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
@@ -66,7 +68,7 @@ func Kinds() []Kind {
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestRestore, GuestSnapshot,
-		GuestSuspend,
+		GuestSuspend, GuestDevice,
 		SiteCopy, BackupPlan,
 		Drill,
 	}

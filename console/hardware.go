@@ -9,8 +9,8 @@ import (
 )
 
 // SetHardwareRequest changes what a guest is made of: POST /api/v1/guests/{name}/hardware. What is missing or 0 stays as it is. While the guest runs,
-// disks can become larger, and network cards can change their bridge and lose their cable. The rest waits in the guest's Assignment until it
-// has stopped.
+// disks can become larger, network cards can change their bridge and lose their cable, and both can come and go. The rest waits in the
+// guest's Assignment until it has stopped.
 type SetHardwareRequest struct {
 	pact.Hardware
 	Operator string `json:"operator,omitempty"`

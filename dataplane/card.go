@@ -27,9 +27,8 @@ type cardFrames struct {
 // look brings the numbers up to date. refused asks a card; first is called once for each that has dropped something. What is returned
 // is of the last minutes.
 func (s *switchFrames) look(now time.Duration, cards int, refused func(card int) (uint64, string), first func(link.SwitchFrames)) (told []link.SwitchFrames) {
-	if s.cards == nil {
-		s.cards = make([]cardFrames, cards)
-	}
+	s.cards = s.cards[:min(len(s.cards), cards)]
+	s.cards = append(s.cards, make([]cardFrames, cards-len(s.cards))...)
 	for i := range s.cards {
 		c := &s.cards[i]
 		n, protocol := refused(i)
@@ -49,17 +48,22 @@ func (s *switchFrames) look(now time.Duration, cards int, refused func(card int)
 
 // droppedFrames are those of the last minutes.
 func (p *process) droppedFrames() []link.SwitchFrames {
+	cards := len(p.plugs.devices().Nets)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.switchFrames.look(fencing.Boot(), len(p.cfg.Spec.Nets), p.machine.Refused, p.noteSwitchFrames)
+	return p.switchFrames.look(fencing.Boot(), cards, p.machine.Refused, p.noteSwitchFrames)
 }
 
 // followCards does what a guest's newest assignment says of its network cards.
 func (p *process) followCards(a pact.Assignment) {
-	if a.Guest != p.cfg.Guest || len(a.Spec.Nets) != len(p.cfg.Spec.Nets) {
+	if a.Guest != p.cfg.Guest {
 		return
 	}
-	for i, n := range a.Spec.Nets {
+	has := p.plugs.devices().Nets
+	for i, n := range a.Spec.Nets[:min(len(a.Spec.Nets), len(has))] {
+		if n.MAC != has[i].MAC {
+			return // the guest has stopped, and got the cards that have waited
+		}
 		p.machine.SetSwitchControl(i, n.SwitchControl)
 		p.machine.SetLink(i, !n.Pulled)
 	}

@@ -14,7 +14,7 @@ import (
 
 // growDisks makes this copy's disks as large as the guest's newest assignment says. A guest that runs here is told.
 func (p *process) growDisks(a pact.Assignment) {
-	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.cfg.Spec) {
+	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.plugs.devices()) {
 		return
 	}
 	var sizes []uint64
@@ -32,10 +32,12 @@ func (p *process) growDisks(a pact.Assignment) {
 	}
 }
 
-// sameDisks says that two specs have the same disks, of whatever sizes. With its stop a guest gets the disks that have waited, and their sizes are not
+// sameDisks says that a spec has the disks of a process, of whatever sizes, but for one that comes or has gone. With its stop a guest gets the disks that have waited, and their sizes are not
 // meant for the files that had their numbers until then.
 func sameDisks(a, b pact.Spec) bool {
-	return slices.EqualFunc(a.Disks, b.Disks, func(x, y pact.DiskSpec) bool { return x.Since == y.Since })
+	n := min(len(a.Disks), len(b.Disks))
+	return a.FirmwareIndex() == b.FirmwareIndex() &&
+		slices.EqualFunc(a.Disks[:n], b.Disks[:n], func(x, y pact.DiskSpec) bool { return x.Place == y.Place && (x.Plug != 0 || x.Since == y.Since) })
 }
 
 // diskError takes an access to a disk that failed under the guest. While a replica is entitled the guest

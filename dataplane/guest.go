@@ -31,6 +31,7 @@ const kernelMax = 1 << 30
 func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap tapOpener) (vmm.Config, error) {
 	m := vmm.Config{
 		MemoryBytes: cfg.Spec.MemoryBytes, CPUs: cfg.Spec.CPUs, Cmdline: cfg.Spec.Cmdline, PinCPUs: cfg.PinCPUs, HugePages: cfg.HugePages,
+		FirstSlot: cfg.Spec.FirstSlot(),
 	}
 	m.Identity = identity(cfg)
 	var err error
@@ -43,7 +44,7 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 	}
 	// What is wrong is found out now, and not when the guest is being started.
 	if cfg.Spec.Firmware != "" {
-		m.Firmware, err = firmwareConfig(cfg.Firmware, disks[len(cfg.Spec.Disks)])
+		m.Firmware, err = firmwareConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()])
 	} else {
 		err = loadKernel(&m, cfg.Spec, cfg.BootFiles)
 	}
@@ -51,21 +52,30 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 		return m, err
 	}
 	for i, d := range cfg.Spec.Disks {
-		logical, physical := d.Blocks()
-		m.Disks = append(m.Disks, vmm.DiskConfig{File: disks[i], ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues, LogicalBlock: logical, PhysicalBlock: physical})
+		m.Disks = append(m.Disks, diskConfig(d, disks[cfg.Spec.DiskIndex(i)]))
 	}
 	for i, n := range cfg.Spec.Nets {
-		mac, err := net.ParseMAC(n.MAC)
-		if err != nil {
-			return m, fmt.Errorf("network card %d: %w", i, err)
-		}
 		t, err := openTap(cfg.NetNS, cfg.Taps[i], tap.Options{Queues: n.QueuePairs(cfg.Spec.CPUs), USO: n.USO})
 		if err != nil {
 			return m, fmt.Errorf("network card %d: %w", i, err)
 		}
-		m.Nets = append(m.Nets, vmm.NetConfig{Tap: t, MAC: mac, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl})
+		c, err := netConfig(n, t)
+		if err != nil {
+			return m, fmt.Errorf("network card %d: %w", i, err)
+		}
+		m.Nets = append(m.Nets, c)
 	}
 	return m, nil
+}
+
+func diskConfig(d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
+	logical, physical := d.Blocks()
+	return vmm.DiskConfig{File: f, Slot: d.Slot, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues, LogicalBlock: logical, PhysicalBlock: physical}
+}
+
+func netConfig(n pact.NetSpec, t virtio.Tap) (vmm.NetConfig, error) {
+	mac, err := net.ParseMAC(n.MAC)
+	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl}, err
 }
 
 // identity is what the guest's machine says of itself. Both hosts come to the same.

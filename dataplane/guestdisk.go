@@ -141,18 +141,23 @@ func (d *guestDisk) suspect() (h link.DiskHealth, ok bool) {
 // watchReads puts guestDisks between the machine and its disks.
 func (p *process) watchReads(disks []*store.Disk) {
 	for i := range p.config.Disks {
-		d := &guestDisk{
-			storage: p.diskWatch.File(disks[i]), index: i, readOnly: disks[i].ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
-			fetch: func(disk int, b []byte, offset int64) error {
-				e := p.roles.Engine()
-				if e == nil {
-					return errors.New("this process does not run the guest")
-				}
-				return e.FetchBlocks(disk, b, offset)
-			},
-		}
+		d := p.watchDisk(i, disks[p.cfg.Spec.DiskIndex(i)])
 		p.disks = append(p.disks, d)
 		p.config.Disks[i].File = d
+	}
+}
+
+// watchDisk makes the guestDisk of a number.
+func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
+	return &guestDisk{
+		storage: p.diskWatch.File(disk), index: number, readOnly: disk.ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
+		fetch: func(number int, b []byte, offset int64) error {
+			e := p.roles.Engine()
+			if e == nil {
+				return errors.New("this process does not run the guest")
+			}
+			return e.FetchBlocks(p.cfg.Spec.DiskIndex(number), b, offset)
+		},
 	}
 }
 
@@ -201,8 +206,8 @@ func (p *process) diskWorn(why string) {
 func (p *process) injectDisk(f *link.DiskFault) {
 	disks := p.store.Disks()
 	err := errors.New("there is no such disk")
-	if f != nil && f.Disk >= 0 && f.Disk < len(disks) {
-		err = disks[f.Disk].Inject(*f)
+	if f != nil && f.Disk >= 0 && p.cfg.Spec.DiskIndex(f.Disk) < len(disks) {
+		err = disks[p.cfg.Spec.DiskIndex(f.Disk)].Inject(*f)
 	}
 	if err != nil {
 		p.roles.Refused(link.OrderDiskFault + ": " + err.Error())

@@ -35,7 +35,6 @@ type process struct {
 	log      *zap.Logger
 	identity *pki.Identity // nil: no streams
 	store    *store.Store
-	disks    []*guestDisk
 	// diskWatch looks at what the guest does to its disks.
 	diskWatch store.Watch
 	config    vmm.Config
@@ -67,9 +66,11 @@ type process struct {
 
 	clock  *clockKeeper
 	cdrom  cdrom
+	plugs  plugs
 	orders chan link.Message // of operators, that wait for their turn
 
-	mu sync.Mutex
+	mu    sync.Mutex
+	disks []*guestDisk // by their numbers
 	// notice is what has just happened to an order, a disk or the event log, as people are told until noticed + noticeFor.
 	notice   string
 	noticed  time.Duration
@@ -88,6 +89,7 @@ type process struct {
 func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
 	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), orders: make(chan link.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
 	p.clock = newClockKeeper(p.proposeClock)
+	p.plugs.open(cfg.Spec)
 	var undo []func()
 	defer func() {
 		if err != nil {
@@ -144,6 +146,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 	p.watchers.Go(func() { p.tell(watch) })
 	p.watchers.Go(func() { p.followOrders(watch) })
 	p.watchers.Go(func() { p.changeMedia(watch) })
+	p.watchers.Go(func() { p.followPlugs(watch) })
 	p.watchers.Go(func() { p.clock.run(watch, cfg.Party, clockSettles) })
 	p.watchers.Go(func() { p.thaw.run(watch) })
 	p.control.run()
@@ -161,13 +164,13 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
 		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, Events: p.events,
-		Boot: p.boot, Loadable: p.loadable, Generation: func(a pact.Assignment) {
+		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Generation: func(a pact.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
 			p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
 		},
 		Engine:  lockstep.Config{Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, CachePages: p.cfg.CachePages, OneProcessor: runtime.NumCPU() == 1},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
-		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil) }, End: p.end, Log: p.log,
+		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil); p.plugs.forgetEpochs() }, End: p.end, Log: p.log,
 		Save: p.save, Resumes: p.cfg.Resumes,
 	})
 }
@@ -175,7 +178,8 @@ func (p *process) openRoles() {
 func (p *process) openStore(ctx context.Context) (err error) {
 	c := store.Config{Guest: p.cfg.Guest, Journal: p.cfg.Journal, JournalBytes: p.cfg.JournalBytes}
 	for i, d := range p.cfg.Spec.AllDisks() {
-		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: i >= len(p.cfg.Spec.Disks)})
+		_, own := p.cfg.Spec.DiskNumber(i)
+		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: !own})
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeouts.DiskLock)
 	defer cancel()

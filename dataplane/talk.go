@@ -31,7 +31,7 @@ func (p *process) hello() []link.Message {
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
+	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend, link.OrderPlug}
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -45,6 +45,7 @@ func (p *process) follows() []string {
 func (p *process) take(m link.Message) {
 	if m.Assignment != nil {
 		p.clock.follow(*m.Assignment)
+		p.assignPlugs(*m.Assignment)
 		p.followCards(*m.Assignment)
 		p.growDisks(*m.Assignment) // before the roles: a new primary may have to load a state that knows of the new size
 	}
@@ -56,6 +57,8 @@ func (p *process) take(m link.Message) {
 		if !p.cdrom.take(m) {
 			p.log.Error("a change of the medium is dropped: those before it are not done yet", zap.String("medium", m.Order.Path))
 		}
+	case m.Order != nil && m.Order.Kind == link.OrderPlug:
+		p.plugs.take(m)
 	case m.Order != nil && m.Order.Kind == link.OrderType:
 		p.typed(m.Order.Input)
 	case m.Order != nil && m.Order.Kind == link.OrderAnnounce:
@@ -279,7 +282,10 @@ func (p *process) status() link.Status {
 		e.Status(&s)
 		s.Balloon = p.balloon()
 	}
-	for _, d := range p.disks {
+	p.mu.Lock()
+	disks := p.disks
+	p.mu.Unlock()
+	for _, d := range disks {
 		if h, ok := d.suspect(); ok {
 			s.SuspectDisks = append(s.SuspectDisks, h)
 		}
@@ -292,6 +298,7 @@ func (p *process) status() link.Status {
 	p.backups.tell(&s)
 	p.tellFreeze(&s)
 	p.saved.tell(&s)
+	p.plugs.tell(&s)
 	if s.TimingsUs == nil {
 		s.TimingsUs = map[string]link.Summary{}
 	}

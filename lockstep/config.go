@@ -75,6 +75,13 @@ type Host interface {
 // Disk is the primary's copy of a disk, to be compared with the replica's.
 type Disk = fill.Disk
 
+func (c *Config) disks() []Disk {
+	if c.Disks == nil {
+		return nil
+	}
+	return c.Disks()
+}
+
 // Route is one way to a twin.
 type Route = calls.Route
 
@@ -92,7 +99,8 @@ type Config struct {
 	// Ready returns a connection that the old primary of a switchover has made (see Engine.CallAhead), and its link; nil: there is none. It may be
 	// nil itself.
 	Ready func(pact.Party) (conn net.Conn, link int)
-	Disks []Disk
+	// Disks are the guest's at the moment: one may be plugged in or out. Nil: it has none.
+	Disks func() []Disk
 	// Record says what was written to them since the replica's had the same. Nil: they are always compared as a whole.
 	Record Record
 	// Boot is the digest of what the guest boots from (checkpoint.BootDigest).

@@ -156,7 +156,7 @@ func (t *twin) serve(peer link.Peer, resume bool, encoder *checkpoint.Encoder) (
 	}
 	t.e.mu.Unlock()
 	defer t.streamGone(s)
-	for _, d := range t.cfg.Disks {
+	for _, d := range t.cfg.disks() {
 		hello.DiskSizes = append(hello.DiskSizes, uint64(d.Size()))
 	}
 	reader := checkpoint.NewReader(c.Conn, nil, checkpoint.DefaultLimits())
@@ -313,7 +313,7 @@ func (t *twin) startFill(s *stream) error {
 	if err := t.cfg.Machine.Rewatch(); err != nil {
 		return fmt.Errorf("record written pages: %w", err)
 	}
-	f := fill.New(fill.Config{Machine: t.cfg.Machine, Disks: t.cfg.Disks, Record: t.cfg.Record, Pages: t.cfg.FillPages, Now: t.cfg.Now})
+	f := fill.New(fill.Config{Machine: t.cfg.Machine, Disks: t.cfg.disks(), Record: t.cfg.Record, Pages: t.cfg.FillPages, Now: t.cfg.Now})
 	t.e.mu.Lock()
 	defer t.e.unlock()
 	t.logging = true

@@ -154,7 +154,7 @@ func (e *Engine) Begin(s Start) error {
 	if e.cfg.ScrubPages > 0 {
 		e.wg.Go(e.repairs.scrubMemory)
 	}
-	if e.cfg.ScrubBytes > 0 && len(e.cfg.Disks) > 0 {
+	if e.cfg.ScrubBytes > 0 && len(e.cfg.disks()) > 0 {
 		e.wg.Go(e.repairs.scrubDisks)
 	}
 	if e.cfg.Record != nil {

@@ -842,7 +842,8 @@ func newBench(t testing.TB, diskBytes int) *bench {
 		Console: func(p []byte) { b.m.Emit(0, append([]byte("console: "), p...)) },
 	}
 	for _, d := range here {
-		cfg.Disks = append(cfg.Disks, d)
+		disks := append(cfg.disks(), d)
+		cfg.Disks = func() []Disk { return disks }
 	}
 	e, err := New(cfg)
 	if err != nil {

@@ -94,7 +94,7 @@ func newRealGuest(t testing.TB, diskBytes int, rings bool) *realGuest {
 		t.Fatal(err)
 	}
 	e, err := New(Config{
-		Guest: "g", Self: partyA, Machine: g.m, Host: g.h, Dial: g.r.listen(t), Disks: []Disk{diskFile{f}},
+		Guest: "g", Self: partyA, Machine: g.m, Host: g.h, Dial: g.r.listen(t), Disks: func() []Disk { return []Disk{diskFile{f}} },
 		Console: func(p []byte) {
 			g.mu.Lock()
 			defer g.mu.Unlock()

@@ -226,13 +226,14 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 // as any copy.
 func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	e := r.e
-	if int(m.Disk) >= len(e.cfg.Disks) {
-		return fmt.Errorf("%w: the replica has lost a part of disk %d, the guest has %d", checkpoint.ErrCorrupt, m.Disk, len(e.cfg.Disks))
+	disks := e.cfg.disks()
+	if int(m.Disk) >= len(disks) {
+		return fmt.Errorf("%w: the replica has lost a part of disk %d, the guest has %d", checkpoint.ErrCorrupt, m.Disk, len(disks))
 	}
 	if !r.comparable() {
 		return nil
 	}
-	bytes, err := r.looks.Lost(m, e.cfg.Disks[m.Disk].Size())
+	bytes, err := r.looks.Lost(m, disks[m.Disk].Size())
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (r *repairs) takeSums(s *stream, ep *epoch) *checkpoint.PageSums {
 // scrubDisks is the disk scrub's goroutine.
 func (r *repairs) scrubDisks() {
 	e := r.e
-	scrub := mend.DiskScrub{Disks: e.cfg.Disks, Bytes: e.cfg.ScrubBytes}
+	scrub := mend.DiskScrub{Bytes: e.cfg.ScrubBytes}
 	t := fencing.NewTicker(e.cfg.Now, fencing.Beats(mend.DiskScrubEvery, e.cfg.Heartbeat), e.cfg.Self.String())
 	defer t.Stop()
 	for {
@@ -82,6 +82,7 @@ func (r *repairs) scrubDisks() {
 		if !ready {
 			continue
 		}
+		scrub.Disks = e.cfg.disks()
 		disk, at, n := scrub.Next()
 		if n == 0 {
 			continue

@@ -439,10 +439,17 @@ func (x *session) reserve(e *checkpoint.Staged, syncing bool) (store.Reservation
 }
 
 func (x *session) check(e *checkpoint.Staged, syncing bool) error {
-	if syncing || x.checked || x.s.cfg.Check == nil {
+	if syncing {
 		return nil
 	}
-	if err := x.s.cfg.Check(e.State); err != nil {
+	var err error
+	if admit := x.s.cfg.Admit; admit != nil {
+		err = admit(e.State)
+	}
+	if err == nil && !x.checked && x.s.cfg.Check != nil {
+		err = x.s.cfg.Check(e.State)
+	}
+	if err != nil {
 		err = fmt.Errorf("%w: %w", errUnfit, err)
 		x.s.cfg.Handler.Note("replica-unfit", err.Error())
 		return err

@@ -74,6 +74,8 @@ type Config struct {
 	// Check proves that a machine state can be loaded here, before the first whole epoch of a stream
 	// is acknowledged: a replica that can't run the guest must not say that it could. May be nil.
 	Check func(state []byte) error
+	// Admit is the same for each whole epoch, and has to be quick: the guest may have got a device that is not here. May be nil.
+	Admit func(state []byte) error
 
 	Silence   time.Duration // on the stream, until it asks Raft
 	Heartbeat time.Duration // between signs of life on an idle stream

@@ -34,13 +34,14 @@ func (m *Machine) Boot() error {
 // power-on state as are the others, at its entry. It serves the first boot and every reset: what it takes must
 // not have changed since the machine was made. The device lock is held.
 func (m *Machine) load() error {
+	m.plugs.powerOn()
 	if m.cfg.Firmware != nil {
 		return m.vcpus[0].enter(boot.ResetVector())
 	}
 	if err := m.setMemoryTypes(); err != nil {
 		return err
 	}
-	e, err := boot.Load(m.ram, boot.Params{Kernel: m.cfg.Kernel, Initrd: m.cfg.Initrd, Cmdline: m.cfg.Cmdline, CPUs: m.cfg.CPUs, Identity: m.cfg.Identity})
+	e, err := boot.Load(m.ram, boot.Params{Kernel: m.cfg.Kernel, Initrd: m.cfg.Initrd, Cmdline: m.cfg.Cmdline, CPUs: m.cfg.CPUs, FirstSlot: m.cfg.FirstSlot, Identity: m.cfg.Identity})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,6 +36,9 @@ type Config struct {
 
 	Disks []DiskConfig
 	Nets  []NetConfig
+	// FirstSlot is the first PCI slot for hot plug, behind those of all devices that have no Slot; 0: there is none. Disks and Nets with
+	// a Slot come behind those without.
+	FirstSlot int
 	// Drive is a drive for read-only media, behind all disks; nil: the guest has none.
 	Drive *DriveConfig
 
@@ -85,6 +89,14 @@ type Config struct {
 	CPU *cpu.Model
 }
 
+// fixedDisks is how many disks have no slot for hot plug.
+func (c Config) fixedDisks() int {
+	if i := slices.IndexFunc(c.Disks, func(d DiskConfig) bool { return d.Slot != 0 }); i >= 0 {
+		return i
+	}
+	return len(c.Disks)
+}
+
 // BlockFile is what a disk is kept in. Several goroutines use it at a time, but never for ranges that
 // overlap unless both read. One that is a virtio.Zeroer can give space back, one that is virtio.Sparse
 // knows its holes.
@@ -98,6 +110,7 @@ type BlockFile interface {
 // DiskConfig is one disk of the guest.
 type DiskConfig struct {
 	File     BlockFile
+	Slot     int // for hot plug; 0: none
 	ReadOnly bool
 	Serial   string // empty: pollux-<index>
 	Queues   int    // request queues; 0: one for each vCPU, at most 4
@@ -113,7 +126,7 @@ type DriveConfig struct {
 // FirmwareConfig is a machine's UEFI firmware.
 type FirmwareConfig struct {
 	// File holds the flash memory, platform.FlashSize bytes: the variables and the code that the guest was
-	// booted with. It is the disk after Config.Disks, and mirrored as they are.
+	// booted with. It is the disk after those of Config.Disks that have no Slot, and mirrored as they are.
 	File BlockFile
 	// Image is the firmware as the host has it, for Boot: new code for each cold boot, variables for the
 	// first. Nil boots what File holds.
@@ -122,10 +135,11 @@ type FirmwareConfig struct {
 
 // NetConfig is one network interface of the guest.
 type NetConfig struct {
-	Tap virtio.Tap // tap.Open makes one; the NIC has as many queue pairs as it has queues
-	MAC net.HardwareAddr
-	MTU int  // what the guest is told; 0: nothing, which means 1,500
-	USO bool // segmentation offload for UDP, for which the tap has been opened
+	Tap  virtio.Tap // tap.Open makes one; the NIC has as many queue pairs as it has queues
+	MAC  net.HardwareAddr
+	Slot int  // for hot plug; 0: none
+	MTU  int  // what the guest is told; 0: nothing, which means 1,500
+	USO  bool // segmentation offload for UDP, for which the tap has been opened
 	// SwitchControl lets frames pass that switches act upon, spanning tree's for example.
 	SwitchControl bool
 }

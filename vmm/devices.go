@@ -18,8 +18,8 @@ import (
 
 // devices are all device models of a machine.
 type devices struct {
-	nets    []*virtio.Net
-	disks   []*virtio.Blk
+	nets    row[*virtio.Net]
+	disks   row[*virtio.Blk]
 	drive   *virtio.Drive // nil: none
 	console *virtio.Console
 	serial  *legacy.Serial
@@ -30,6 +30,8 @@ type devices struct {
 	watchdog   *pci.Watchdog
 	generation *legacy.Generation
 	rtc        *legacy.RTC
+
+	received func(nic int, frame []byte) // of OnReceive; nil: nobody hears
 
 	all       []any // in the order in which they were made
 	suspended bool  // none may touch anything
@@ -43,26 +45,28 @@ func (m *Machine) addDevices() error {
 	if err != nil {
 		return fmt.Errorf("make the PCI host: %w", err)
 	}
-	d.all = append(d.all, host)
+	m.plugs.host, d.all, d.suspended = host, append(d.all, host), true
 	if m.cfg.Firmware != nil {
 		if err := m.addFirmware(host); err != nil {
 			return fmt.Errorf("make the firmware's devices: %w", err)
 		}
 	}
-	for i, c := range m.cfg.Nets {
-		n, err := virtio.NewNet(m, host, virtio.NetConfig{Index: i, Tap: c.Tap, MAC: c.MAC, MTU: c.MTU, USO: c.USO, SwitchControl: c.SwitchControl})
-		if err != nil {
-			return fmt.Errorf("make NIC %d: %w", i, err)
+	for _, c := range m.cfg.Nets {
+		if c.Slot != 0 {
+			break
 		}
-		d.nets, d.all = append(d.nets, n), append(d.all, n)
-	}
-	for i, c := range m.cfg.Disks {
-		b, err := m.newDisk(host, i, c)
+		n, err := m.newNet(host, c)
 		if err != nil {
 			return err
 		}
-		b.OnOverdue(m.diskOverdue)
-		d.disks, d.all = append(d.disks, b), append(d.all, b)
+		d.all = append(d.all, n)
+	}
+	for _, c := range m.cfg.Disks[:m.cfg.fixedDisks()] {
+		b, err := m.newDisk(host, c)
+		if err != nil {
+			return err
+		}
+		d.all = append(d.all, b)
 	}
 	if d.console, err = virtio.NewConsole(m, host); err != nil {
 		return fmt.Errorf("make the console: %w", err)
@@ -93,6 +97,28 @@ func (m *Machine) addDevices() error {
 	}
 	d.all = append(d.all, d.console, rng, d.serial, d.rtc, keyboard, d.acpi)
 	return m.addWatchers(host)
+}
+
+// newNet makes the next network card. The device lock is held.
+func (m *Machine) newNet(host *pci.Host, c NetConfig) (*virtio.Net, error) {
+	d := &m.devices
+	i := len(d.nets.all())
+	n, err := virtio.NewNet(m, host, virtio.NetConfig{Index: i, Slot: c.Slot, Tap: c.Tap, MAC: c.MAC, MTU: c.MTU, USO: c.USO, SwitchControl: c.SwitchControl})
+	if err != nil {
+		return nil, fmt.Errorf("make NIC %d: %w", i, err)
+	}
+	d.nets.add(n)
+	d.observe(i, n)
+	return n, nil
+}
+
+// observe has a network card tell whoever hears of received frames.
+func (d *devices) observe(nic int, n *virtio.Net) {
+	if fn := d.received; fn != nil {
+		n.OnReceive(func(frame []byte) { fn(nic, frame) })
+	} else {
+		n.OnReceive(nil)
+	}
 }
 
 // addWatchers makes what a host asks of its guest, and what tells of the guest's health and identity. The
@@ -129,6 +155,7 @@ func (m *Machine) activate() error {
 			}
 		}
 	}
+	m.plugs.follow()
 	return nil
 }
 
@@ -145,7 +172,7 @@ func (m *Machine) suspend() {
 // park lets the NICs of suspended devices keep what arrives for a guest that will go on. The device lock
 // is held.
 func (m *Machine) park() {
-	for _, n := range m.devices.nets {
+	for _, n := range m.devices.nets.all() {
 		n.Park()
 	}
 }
@@ -153,7 +180,7 @@ func (m *Machine) park() {
 // drain waits until no disk worker touches its file any more. The devices are suspended, the device
 // lock is not held.
 func (m *Machine) drain() {
-	for _, d := range m.devices.disks {
+	for _, d := range m.devices.disks.all() {
 		d.Drain()
 	}
 	if d := m.devices.drive; d != nil {
@@ -176,7 +203,7 @@ func (m *Machine) closeDevices() error {
 // any time from any goroutine.
 func (m *Machine) MACs() []net.HardwareAddr {
 	var all []net.HardwareAddr
-	for _, n := range m.devices.nets {
+	for _, n := range m.devices.nets.all() {
 		all = append(all, n.MAC())
 	}
 	return all
@@ -186,38 +213,45 @@ func (m *Machine) MACs() []net.HardwareAddr {
 func (m *Machine) SetLink(nic int, up bool) {
 	m.Lock()
 	defer m.Unlock()
-	m.devices.nets[nic].SetLink(up)
+	if n, ok := m.devices.nets.at(nic); ok {
+		n.SetLink(up)
+	}
 }
 
 // SetSwitchControl says whether frames for switches may leave a NIC. It may be called at any time from any goroutine.
 func (m *Machine) SetSwitchControl(nic int, allowed bool) {
-	m.devices.nets[nic].SetSwitchControl(allowed)
+	if n, ok := m.devices.nets.at(nic); ok {
+		n.SetSwitchControl(allowed)
+	}
 }
 
 // Refused is how many frames for switches a NIC has dropped, and the protocol of the last one. It may be called at any time from any goroutine.
 func (m *Machine) Refused(nic int) (frames uint64, protocol string) {
-	return m.devices.nets[nic].Refused()
+	if n, ok := m.devices.nets.at(nic); ok {
+		return n.Refused()
+	}
+	return 0, ""
 }
 
 // Emit puts a frame, with its header (platform.FrameHeaderBytes), on the wire of a NIC. It may be called
 // at any time from any goroutine; a frame that makes no sense or that the wire does not take is an error,
 // and lost, as on any network.
 func (m *Machine) Emit(nic int, frame []byte) error {
-	if nic < 0 || nic >= len(m.devices.nets) {
-		return fmt.Errorf("send a frame on NIC %d: the guest has %d", nic, len(m.devices.nets))
+	n, ok := m.devices.nets.at(nic)
+	if !ok {
+		return fmt.Errorf("send a frame on NIC %d: the guest has %d", nic, len(m.devices.nets.all()))
 	}
-	return m.devices.nets[nic].Emit(frame)
+	return n.Emit(frame)
 }
 
 // Inject gives the guest a frame, with its header, as if its NIC had received it. A frame for which it has
 // no room, or that makes no sense, is dropped.
 func (m *Machine) Inject(nic int, frame []byte) {
-	if nic < 0 || nic >= len(m.devices.nets) {
-		return
-	}
 	m.Lock()
 	defer m.Unlock()
-	m.devices.nets[nic].Inject(frame)
+	if n, ok := m.devices.nets.at(nic); ok {
+		n.Inject(frame)
+	}
 }
 
 // OnReceive sets who hears of received frames, with their headers and the device lock held; nil for nobody. In a stay
@@ -225,12 +259,9 @@ func (m *Machine) Inject(nic int, frame []byte) {
 func (m *Machine) OnReceive(fn func(nic int, frame []byte)) {
 	m.Lock()
 	defer m.Unlock()
-	for i, n := range m.devices.nets {
-		if fn == nil {
-			n.OnReceive(nil)
-			continue
-		}
-		n.OnReceive(func(frame []byte) { fn(i, frame) })
+	m.devices.received = fn
+	for i, n := range m.devices.nets.all() {
+		m.devices.observe(i, n)
 	}
 }
 
@@ -253,24 +284,26 @@ func (m *Machine) copyDisk(disk int, offset, n int64) {
 				zap.Int64("bytes", n), zap.Error(err))
 		}
 	}
-	switch disks := m.devices.disks; {
-	case disk >= 0 && disk < len(disks):
-		disks[disk].CopyRange(offset, n, done)
-	case disk == len(disks) && m.devices.flash != nil:
+	if b := m.disk(disk); b != nil {
+		b.CopyRange(offset, n, done)
+	} else if disk == m.cfg.fixedDisks() && m.devices.flash != nil {
 		done(m.devices.flash.CopyRange(offset, n))
 	}
 }
 
 // ReadDisk has a disk's worker read n bytes at offset and give them to piece, as virtio's Blk.ReadRange does. done hears
-// the end.
+// the end. Nothing is read of a disk that the guest does not see: the other host may not have it yet, or not any more.
 func (m *Machine) ReadDisk(disk int, offset, n int64, piece func(offset, n int64, data []byte), done func(error)) {
 	m.Lock()
 	defer m.Unlock()
-	if disk < 0 || disk >= len(m.devices.disks) {
-		done(fmt.Errorf("read disk %d of %d", disk, len(m.devices.disks)))
-		return
+	switch b := m.disk(disk); {
+	case b == nil:
+		done(fmt.Errorf("read disk %d of %d", disk, len(m.devices.disks.all())))
+	case m.plugs.at(b.Slot()) != nil && !m.plugs.shows(b.Slot()):
+		done(nil)
+	default:
+		b.ReadRange(offset, n, piece, done)
 	}
-	m.devices.disks[disk].ReadRange(offset, n, piece, done)
 }
 
 // ChangingDisks calls fn, with the device lock held, for each range of a disk that requests in flight change: it may
@@ -278,8 +311,8 @@ func (m *Machine) ReadDisk(disk int, offset, n int64, piece func(offset, n int64
 func (m *Machine) ChangingDisks(fn func(disk int, offset, n int64)) {
 	m.Lock()
 	defer m.Unlock()
-	for i, d := range m.devices.disks { // the flash memory reports what it writes before it gives the lock back
-		d.Changing(func(offset, n int64) { fn(i, offset, n) })
+	for i, d := range m.devices.disks.all() { // the flash memory reports what it writes before it gives the lock back
+		d.Changing(func(offset, n int64) { fn(m.diskIndex(i), offset, n) })
 	}
 }
 

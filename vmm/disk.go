@@ -19,8 +19,27 @@ type DiskError = virtio.BlkError
 // defaultQueues bounds the request queues of a disk that nobody gave a number.
 const defaultQueues = 4
 
-// newDisk makes disk number i. The device lock is held.
-func (m *Machine) newDisk(host *pci.Host, i int, c DiskConfig) (*virtio.Blk, error) {
+// diskIndex is what Output calls the disk of a number: the flash memory counts, too.
+func (m *Machine) diskIndex(number int) int {
+	if m.cfg.Firmware != nil && number >= m.cfg.fixedDisks() {
+		return number + 1
+	}
+	return number
+}
+
+// disk is the one that Output calls so; nil: none, or the flash memory.
+func (m *Machine) disk(index int) *virtio.Blk {
+	for i, b := range m.devices.disks.all() {
+		if m.diskIndex(i) == index {
+			return b
+		}
+	}
+	return nil
+}
+
+// newDisk makes the next disk. The device lock is held.
+func (m *Machine) newDisk(host *pci.Host, c DiskConfig) (*virtio.Blk, error) {
+	i := len(m.devices.disks.all())
 	if c.Serial == "" {
 		c.Serial = fmt.Sprintf("pollux-%d", i)
 	}
@@ -29,11 +48,13 @@ func (m *Machine) newDisk(host *pci.Host, i int, c DiskConfig) (*virtio.Blk, err
 	}
 	w := &diskWatch{log: m.log, tell: m.cfg.OnDiskError}
 	b, err := virtio.NewBlk(m, host, virtio.BlkConfig{
-		Index: i, File: c.File, ReadOnly: c.ReadOnly, Serial: c.Serial, Queues: c.Queues, LogicalBlock: c.LogicalBlock, PhysicalBlock: c.PhysicalBlock, Failed: w.failed, Short: func(why error) { w.short(i, why) },
+		Index: m.diskIndex(i), Slot: c.Slot, File: c.File, ReadOnly: c.ReadOnly, Serial: c.Serial, Queues: c.Queues, LogicalBlock: c.LogicalBlock, PhysicalBlock: c.PhysicalBlock, Failed: w.failed, Short: func(why error) { w.short(i, why) },
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make disk %d: %w", i, err)
 	}
+	b.OnOverdue(m.diskOverdue)
+	m.devices.disks.add(b)
 	return b, nil
 }
 
@@ -85,7 +106,7 @@ func (w *diskWatch) short(disk int, why error) {
 
 // ShortOfRoom says which disk's writes wait until its file can grow, how many requests do, and why; 0: none.
 func (m *Machine) ShortOfRoom() (disk, requests int, why error) {
-	for i, d := range m.devices.disks {
+	for i, d := range m.devices.disks.all() {
 		if n, err := d.Short(); n > 0 {
 			return i, n, err
 		}
@@ -97,7 +118,7 @@ func (m *Machine) ShortOfRoom() (disk, requests int, why error) {
 func (m *Machine) GrowDisks() {
 	m.Lock()
 	defer m.Unlock()
-	for _, d := range m.devices.disks {
+	for _, d := range m.devices.disks.all() {
 		d.Grow()
 	}
 }

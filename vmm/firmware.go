@@ -11,7 +11,7 @@ import (
 // addFirmware makes what firmware needs of the machine. The device lock is held.
 func (m *Machine) addFirmware(host *pci.Host) error {
 	d := &m.devices
-	disk := len(m.cfg.Disks)
+	disk := m.cfg.fixedDisks()
 	w := &diskWatch{log: m.log, tell: m.cfg.OnDiskError}
 	flash, err := firmware.NewFlash(m, firmware.FlashConfig{
 		File: m.cfg.Firmware.File, Disk: disk,
@@ -28,7 +28,7 @@ func (m *Machine) addFirmware(host *pci.Host) error {
 	if err := m.vm.SetReadOnlyMemory(slot, platform.FlashBase, flash.Memory()); err != nil {
 		return err
 	}
-	about := firmware.Machine{RAM: m.ram, CPUs: m.cfg.CPUs, Identity: m.cfg.Identity, ECAM: host.ECAM, HighWindow: host.HighWindow}
+	about := firmware.Machine{RAM: m.ram, CPUs: m.cfg.CPUs, FirstSlot: m.cfg.FirstSlot, Identity: m.cfg.Identity, ECAM: host.ECAM, HighWindow: host.HighWindow}
 	config, err := firmware.NewConfig(m, m.cfg.CPUs, about.Files())
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -63,6 +64,7 @@ type Machine struct {
 	strangers strangers
 	io        *ioLoop
 	devices   devices
+	plugs     plugs
 	clock     guestClock
 	vectors   pendingVectors // while a state is loaded
 	ready     bool           // booted or loaded, and not run since
@@ -147,7 +149,13 @@ func (m *Machine) build() error {
 	if err != nil {
 		return err
 	}
-	m.order()
+	m.order() // of the parts that the machine has for good
+	m.Lock()
+	err = m.addPlugs()
+	m.Unlock()
+	if err != nil {
+		return err
+	}
 	if err := m.keepPowerOn(); err != nil {
 		return err
 	}
@@ -230,7 +238,7 @@ func (m *Machine) order() {
 		vcpus = append(vcpus, v)
 	}
 	m.saveOrder = append([]platform.Stateful{machinePart{m}, pit, irqchip}, devices...)
-	m.saveOrder = append(m.saveOrder, vcpus...)
+	m.saveOrder = slices.Grow(append(m.saveOrder, vcpus...), 1) // for the slots, when they have a state
 	m.restoreOrder = append([]platform.Stateful{machinePart{m}}, vcpus...)
 	m.restoreOrder = append(m.restoreOrder, irqchip, pit)
 	m.restoreOrder = append(m.restoreOrder, devices...)
@@ -291,7 +299,7 @@ func (m *Machine) LoadState(b []byte) error {
 		return fmt.Errorf("load the machine's state: %w", err)
 	}
 	m.ready = false
-	if err := platform.RestoreState(b, m.restoreOrder); err != nil {
+	if err := m.restore(b); err != nil {
 		return err
 	}
 	m.clock.loaded, m.clock.advance = true, 0

@@ -29,7 +29,11 @@ func (p *Pause) saved() error {
 
 func (m *Machine) appendState(b []byte) ([]byte, error) {
 	m.saveErr = nil
-	b = platform.AppendState(b, m.saveOrder)
+	parts := m.saveOrder
+	if !m.plugs.idle() {
+		parts = append(parts, &m.plugs)
+	}
+	b = platform.AppendState(b, parts)
 	if m.saveErr != nil {
 		return b, fmt.Errorf("save the machine's state: %w", m.saveErr)
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/base/mac"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -169,15 +170,25 @@ var orders = []order[*console.Guest]{
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {
 			return map[string]any{"switch_control": q.Get("frames") == "leave the guest"}, nil
 		}},
-	{ID: "hardware", Title: "Memory, processors and disks", Admin: true, Setting: true, Notice: "Also while %[1]s runs disks grow at once, and network cards move to other bridges. Everything else waits until it is stopped. Disks can't shrink.",
+	{ID: "hardware", Title: "Memory, processors and disks", Admin: true, Setting: true, Notice: "Also while %[1]s runs disks grow at once, network cards move to other bridges, and new ones of both are plugged in. Everything else waits until it is stopped. Disks can't shrink.",
 		Fields: []guestField{
 			{Name: "memory", Label: "Memory, in MiB", Must: true, Now: func(g *console.Guest) string {
 				return fmt.Sprint(cmp.Or(g.Assignment.Waiting.MemoryBytes, g.Spec.MemoryBytes) >> 20)
 			}},
 			{Name: "cpus", Label: "Processors", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
 			{Name: "disks", Label: "Sizes of its disks, in MiB", Help: "With commas between them. One more is for a new disk", Now: diskSizes},
-			{Name: "bridges", Label: "Bridges of its network cards", Help: "With commas between them", Now: bridges},
+			{Name: "bridges", Label: "Bridges of its network cards", Help: "With commas between them. One more is for a new card", Now: bridges},
 		}, body: hardware},
+	{ID: "remove-disk", path: "hardware", Title: "Remove the last disk", Admin: true, Typed: true, Setting: true, Notice: "%[1]s loses its last disk, whose file stays on both hosts. Unmount it first: Linux lets go of a disk that is in use, too.",
+		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Disks) > 1 },
+		body: func(g *console.Guest, _ url.Values) (map[string]any, error) {
+			return map[string]any{"remove_disks": []int{len(g.Assignment.Next().Disks) - 1}}, nil
+		}},
+	{ID: "remove-card", path: "hardware", Title: "Remove the last network card", Admin: true, Typed: true, Setting: true, Notice: "%[1]s loses its last network card.",
+		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Nets) > 1 },
+		body: func(g *console.Guest, _ url.Values) (map[string]any, error) {
+			return map[string]any{"remove_cards": []int{len(g.Assignment.Next().Nets) - 1}}, nil
+		}},
 	{ID: "take-back", path: "hardware", Title: "Take back what waits", Admin: true, Setting: true, Notice: "%[1]s keeps the machine that it has, also after its next stop.",
 		fits: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
 		body: func(*console.Guest, url.Values) (map[string]any, error) {
@@ -229,11 +240,15 @@ func hardware(g *console.Guest, q url.Values) (map[string]any, error) {
 			added = append(added, pact.DiskSpec{SizeBytes: uint64(n)})
 		}
 	}
-	cards := []pact.CardChange{}
+	cards, more := []pact.CardChange{}, []pact.NetSpec{}
 	for i, bridge := range split(q.Get("bridges")) {
-		cards = append(cards, pact.CardChange{Card: i, Bridge: bridge})
+		if i < len(g.Spec.Nets) {
+			cards = append(cards, pact.CardChange{Card: i, Bridge: bridge})
+		} else {
+			more = append(more, pact.NetSpec{MAC: mac.New().String(), Bridge: bridge})
+		}
 	}
-	return map[string]any{"memory_bytes": uint64(memory), "cpus": int(cpus), "disk_bytes": disks, "add_disks": added, "cards": cards}, nil
+	return map[string]any{"memory_bytes": uint64(memory), "cpus": int(cpus), "disk_bytes": disks, "add_disks": added, "cards": cards, "add_cards": more}, nil
 }
 
 func plainly(*console.Guest, url.Values) (map[string]any, error) { return map[string]any{}, nil }

@@ -181,9 +181,12 @@ func person(by string) string { return strings.TrimPrefix(by, "user:") }
 var words = template.FuncMap{
 	"person":  person,
 	"capital": capital,
-	"waits":   func(a pact.Assignment) []string { return a.Waits(func(bytes uint64) string { return size(bytes) }) },
-	"state":   state,
-	"toneOf":  toneOf, "toneOfAlarm": toneOfAlarm, "span": func(seconds any) string { return span(number(seconds)) }, "who": report.Who, "size": size, "when": when, "count": count, "and": and, "commanded": commanded,
+	"waits": func(a pact.Assignment) []string {
+		return a.Plugged().Waits(func(bytes uint64) string { return size(bytes) })
+	},
+	"plugs":  func(a pact.Assignment) []string { return a.Plugs(func(bytes uint64) string { return size(bytes) }) },
+	"state":  state,
+	"toneOf": toneOf, "toneOfAlarm": toneOfAlarm, "span": func(seconds any) string { return span(number(seconds)) }, "who": report.Who, "size": size, "when": when, "count": count, "and": and, "commanded": commanded,
 	"shape": tone.shape, "plain": plain.Text, "lines": lines, "path": url.PathEscape,
 	"full": func(f fileSystem) int { return int(100 - 100*min(f.Free, f.Total)/max(f.Total, 1)) },
 	"json": func(v any) (string, error) { b, err := json.Marshal(v); return string(b), err },

@@ -13,6 +13,13 @@ import (
 // CheckHardware says why a guest can't have other hardware. The answer is the guest as it would be. Warnings are those of hosting.CheckFit, and what
 // would wait.
 func (r *Register) CheckHardware(ctx context.Context, guest string, h pact.Hardware) (with pact.Assignment, warnings []string, err error) {
+	if with, warnings, err = r.checkHardware(ctx, guest, h); err != nil {
+		return with, nil, err
+	}
+	return with, append(warnings, hosting.Waits(with)...), nil
+}
+
+func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardware) (with pact.Assignment, warnings []string, err error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return with, nil, err
@@ -41,7 +48,7 @@ func (r *Register) CheckHardware(ctx context.Context, guest string, h pact.Hardw
 		}
 	}
 	warnings, err = r.p.Hosts.CheckFit(ctx, later, false)
-	return with, append(warnings, hosting.Waits(with)...), err
+	return with, warnings, err
 }
 
 // more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that
@@ -67,9 +74,10 @@ func more(before, s pact.Spec) pact.Spec {
 	return m
 }
 
-// SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts. The rest waits until it has stopped.
+// SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts, and it waits a while
+// for disks and cards to come or go. The rest waits until it has stopped.
 func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, operator string) (warnings []string, err error) {
-	with, warnings, err := r.CheckHardware(ctx, guest, h)
+	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +92,17 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", detail); err != nil {
 		return nil, err
 	}
-	_, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator})
-	return warnings, err
+	if _, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
+		return nil, err
+	}
+	if h.Devices() {
+		var why []string
+		if with, why, err = r.p.Hosts.AwaitSteps(ctx, guest); err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, why...)
+	}
+	return append(warnings, hosting.Waits(with)...), nil
 }
 
 // hardware is what the event log has of a guest's: all that a change can have concerned.

@@ -91,6 +91,7 @@ type Order struct {
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
+	Plug uint32      `json:"plug,omitempty"` // of a plug order
 	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
 }
 
@@ -197,6 +198,9 @@ type Status struct {
 	Dump *Dump  `json:"dump,omitempty"` // the last one that was ordered; nil: none
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
+
+	// Plugging is of devices that come or go; nil: none does.
+	Plugging *Plugging `json:"plugging,omitempty"`
 
 	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
 	Memory *Memory `json:"memory,omitempty"`

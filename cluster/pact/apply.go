@@ -58,7 +58,7 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 // anew each time.
 func remembered(k Kind) bool {
 	switch k {
-	case Mark, Disclaim, Confirm, SetClock:
+	case Mark, Disclaim, Confirm, SetClock, Plug:
 		return false
 	}
 	return true
@@ -119,6 +119,8 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return setCDROM(a, cmd)
 	case SetHardware:
 		return setHardware(a, cmd)
+	case Plug:
+		return plug(a, cmd)
 	case RestoreDisks:
 		return restore(a, cmd, floor)
 	case Suspend:

@@ -6,10 +6,35 @@ import "slices"
 // OVMF's build with 4 MiB.
 const FirmwareBytes = 4 << 20
 
-// AllDisks are the disks that are mirrored: Disks, and after them the firmware's, where the guest has some.
+// AllDisks are the disks that are mirrored: Disks, and the firmware's where the guest has some. That comes behind the disks with which the guest
+// was created. So a disk that is plugged in changes no other one's index, by which checkpoints and journals name them.
 func (s Spec) AllDisks() []DiskSpec {
 	if s.Firmware == "" {
 		return s.Disks
 	}
-	return append(slices.Clip(s.Disks), DiskSpec{SizeBytes: FirmwareBytes})
+	return slices.Insert(slices.Clone(s.Disks), s.FirmwareIndex(), DiskSpec{SizeBytes: FirmwareBytes})
+}
+
+// FirmwareIndex is that of the firmware's disk in AllDisks.
+func (s Spec) FirmwareIndex() int {
+	if i := slices.IndexFunc(s.Disks, func(d DiskSpec) bool { return d.Slot != 0 }); i >= 0 {
+		return i
+	}
+	return len(s.Disks)
+}
+
+// DiskNumber is the number in Disks of disk i of AllDisks; false: it is the firmware's.
+func (s Spec) DiskNumber(i int) (n int, own bool) {
+	if s.Firmware == "" || i < s.FirmwareIndex() {
+		return i, true
+	}
+	return i - 1, i != s.FirmwareIndex()
+}
+
+// DiskIndex is the index in AllDisks of disk n of Disks, or of the one that is added next.
+func (s Spec) DiskIndex(n int) int {
+	if s.Firmware == "" || n < s.FirmwareIndex() {
+		return n
+	}
+	return n + 1
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Hardware is what a guest's machine is to have from now on. What is zero stays as it is. Larger disks and changes of network cards hold at once, also
-// for a guest that runs. Everything else waits until it has stopped.
+// for a guest that runs. Disks and cards that come or go are Steps. Everything else waits until it has stopped.
 type Hardware struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	CPUs        int    `json:"cpus,omitempty"`
@@ -90,10 +90,9 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 	return s, ""
 }
 
-// cold says that it has something that a running guest can't get.
+// cold says that it has something that a process can't get before it runs the guest.
 func (h Hardware) cold(s Spec) bool {
-	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.AddCards)+len(h.RemoveCards) > 0 ||
-		!s.has(Hardware{MemoryBytes: h.MemoryBytes, CPUs: h.CPUs, Clock: h.Clock, Identity: h.Identity})
+	return h.Devices() || !s.has(Hardware{MemoryBytes: h.MemoryBytes, CPUs: h.CPUs, Clock: h.Clock, Identity: h.Identity})
 }
 
 func (s *Spec) growDisks(sizes []uint64) (refused string) {

@@ -198,7 +198,7 @@ func (s Spec) Validate() error {
 			need(!strings.EqualFold(o.MAC, n.MAC), "network cards %d and %d have the same mac %s", j, i, n.MAC)
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, s.checkPlaces())...)
 }
 
 // CheckPanic says what is wrong with a policy that is given.

@@ -83,6 +83,8 @@ type Assignment struct {
 	Spec Spec `json:"spec"`
 	// Waiting is what the Spec gets when the guest has stopped.
 	Waiting Hardware `json:"waiting,omitzero"`
+	// Plugging is how far those of its disks and network cards are that need no stop.
+	Plugging Plugging `json:"plugging,omitzero"`
 	// Desired says whether the guest is meant to run.
 	Desired Desired `json:"desired"`
 }
@@ -121,7 +123,7 @@ type Spec struct {
 	// checks whether users may have that file.
 	UserFiles bool `json:"user_files,omitempty" level:"2"`
 	// Firmware boots the guest from its own disk: FirmwareUEFI. Its variables are a small mirrored disk of
-	// their own, after Disks.
+	// their own (AllDisks).
 	Firmware    string     `json:"firmware,omitempty"`
 	MemoryBytes uint64     `json:"memory_bytes"`
 	CPUs        int        `json:"cpus"`
@@ -190,6 +192,7 @@ type DiskSpec struct {
 	Grown []uint64 `json:"grown,omitempty" level:"3"`
 	// Since is the guest's term when it got the disk, where it had been started before. Copies of this disk have markers of later terms.
 	Since Term `json:"since,omitempty" level:"3"`
+	Place
 }
 
 // NetSpec is one network card. The host makes a tap for it and puts it on the bridge.
@@ -207,6 +210,7 @@ type NetSpec struct {
 	SwitchControl bool `json:"switch_control,omitempty" level:"2"`
 	// Pulled says that the card has no cable.
 	Pulled bool `json:"pulled,omitempty" level:"3"`
+	Place
 }
 
 // QueuePairs is how many queue pairs the card has in a guest with so many vCPUs.
@@ -240,6 +244,7 @@ const (
 	RestoreDisks Kind = "restore-disks"
 	// SetHardware gives a guest other Hardware. Of level 3.
 	SetHardware Kind = "set-hardware"
+	Plug        Kind = "plug"       // By = the primary or the replica: it is Ready for a Step. Of level 3
 	Start       Kind = "start"      // Stopped, or Solo/Protected whose processes are all known dead -> Solo. By = the new primary
 	Stop        Kind = "stop"       // Solo or Protected -> Stopped. By = the primary
 	Protect     Kind = "protect"    // Solo -> Protected. By = the primary, Other = the replica, Epoch = k
@@ -272,7 +277,7 @@ func (k Kind) Level() int {
 	switch k {
 	case SetPanic, SetStop, SetAfter, SetHosts, SetSwitch, SetClock, SetCDROM:
 		return 2
-	case SetHardware, RestoreDisks:
+	case SetHardware, Plug, RestoreDisks:
 		return 3
 	case Suspend, Saved, ImageLost, Resume, Discard:
 		return 3
@@ -319,7 +324,9 @@ type Command struct {
 	Restoration *Restoration `json:"restoration,omitempty" level:"3"`
 	// Hardware, with SetHardware, is what the Spec gets.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
-	NoMarker bool     `json:"no_marker,omitempty"`
+	// Ready, with Plug, names the Step.
+	Ready    Ready `json:"ready,omitzero" level:"3"`
+	NoMarker bool  `json:"no_marker,omitempty"`
 	// Suspend, with Stop, has the guest's processes save its memory. Resume, with Start, says that the process has read its host's image.
 	Suspend bool `json:"suspend,omitempty" level:"3"`
 	Resume  bool `json:"resume,omitempty" level:"3"`

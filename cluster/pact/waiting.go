@@ -19,14 +19,20 @@ func (a Assignment) Next() Spec {
 
 // With returns the guest with other hardware, or says why it can't have that.
 func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
+	if h.Devices() || h.TakeBack && a.Waiting.Devices() {
+		a.Plugging = Plugging{Turn: a.Plugging.Turn + 1}
+	}
 	if h.TakeBack {
 		a.Waiting = Hardware{}
+	}
+	if h, refused = a.place(h); refused != "" {
+		return a, refused
 	}
 	if !a.holdsMemory() {
 		if h.cold(a.Spec) && a.Desired != DesiredStopped {
 			return a, "the guest is about to start; stop it first"
 		}
-		refused = a.fit(h)
+		refused = a.fit(h.unplugged())
 		return a, refused
 	}
 	if a.Suspended.Stands() && !a.Spec.has(Hardware{DiskBytes: h.DiskBytes}) {
@@ -85,7 +91,7 @@ func (a *Assignment) fit(h Hardware) (refused string) {
 
 // endWaiting gives the guest what waits, if it can have it now.
 func (a *Assignment) endWaiting() {
-	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting) == "" {
+	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting.unplugged()) == "" {
 		a.Waiting = Hardware{}
 	}
 }

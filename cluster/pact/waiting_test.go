@@ -86,7 +86,19 @@ func TestWaitingChangesAddUp(t *testing.T) {
 			}
 			runs.s = reborn(rt, runs.s)
 		}
-		if got, want := runs.must(stop).Spec, stopped.now().Spec; fmt.Sprint(got) != fmt.Sprint(want) {
+		got, want := runs.must(stop).Spec, stopped.now().Spec
+		for _, s := range []Spec{got, want} { // the slots may differ: those of the devices that ran were not free
+			if err := s.checkPlaces(); err != nil {
+				rt.Fatal(err)
+			}
+			for i := range s.Disks {
+				s.Disks[i].Slot = min(s.Disks[i].Slot, 1)
+			}
+			for i := range s.Nets {
+				s.Nets[i].Slot = min(s.Nets[i].Slot, 1)
+			}
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
 			rt.Fatalf("%+v, want %+v", got, want)
 		}
 	})

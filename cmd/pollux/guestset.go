@@ -30,17 +30,20 @@ func (p *program) guestSetCommand() *cobra.Command {
 	var h hardwareFlags
 	cmd := p.mutation("set", "Change what a guest is made of", `Change what a guest is made of. Its name, history, addresses, boot entries and the other host's copy stay.
 
-While the guest runs and stays protected a disk can grow, and a network card can move to another bridge or lose its cable:
+While the guest runs and stays protected a disk can grow, a network card can move to another bridge or lose its cable,
+and both can be plugged in and out:
 
   pollux guest set ehr --disk-size 0=200G
   pollux guest set ehr --bridge 0=dmz
+  pollux guest set ehr --add-disk size=1T --add-net bridge=backup
 
 Everything else waits until the guest is stopped; a reboot from within is not enough. "pollux guest show" says what waits,
 and --take-back forgets it:
 
-  pollux guest set ehr --memory 32G --cpus 8 --add-disk size=1T --add-net bridge=backup
+  pollux guest set ehr --memory 32G --cpus 8
 
-A disk can't shrink. Only the last disk and the last network card can be removed. A removed disk's file stays on both hosts.`, &o, false,
+A disk can't shrink. Only the last disk and the last network card can be removed, and those with which the guest was
+created only by a stop. Unmount a disk first. Its file stays on both hosts.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			r, err := h.request()
 			if err != nil {

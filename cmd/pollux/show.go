@@ -65,7 +65,10 @@ func showGuest(w io.Writer, s *shownGuest) {
 	showDiskJobs(w, g.DiskJobs)
 	reasons(w, "against a takeover now", s.Readiness.Reasons)
 	reasons(w, "to be mended all the same", s.Readiness.Cautions)
-	if waits := g.Assignment.Waits(bytesText); len(waits) > 0 {
+	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
+		fmt.Fprintln(w, "waits for hot plug:", plain.Text(strings.Join(plugs, ", ")))
+	}
+	if waits := g.Assignment.Plugged().Waits(bytesText); len(waits) > 0 {
 		fmt.Fprintln(w, "waits until it is stopped and started:", plain.Text(strings.Join(waits, ", ")))
 	}
 	fmt.Fprintln(w)

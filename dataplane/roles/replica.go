@@ -131,8 +131,11 @@ func (h *replicaSide) Activate(a pact.Assignment, i *replica.Image) error {
 // begin makes this process the primary and runs the machine, which is loaded. i is nil at a cold start.
 func (r *Roles) begin(s lockstep.Start, i *replica.Image) error {
 	t, c := r.cfg.Timeouts, r.cfg.Engine
-	for _, d := range r.cfg.Store.Disks() {
-		c.Disks = append(c.Disks, d)
+	c.Disks = func() (all []lockstep.Disk) {
+		for _, d := range r.cfg.Store.Disks() {
+			all = append(all, d)
+		}
+		return all
 	}
 	c.Guest, c.Self, c.Machine, c.Host, c.Record, c.Boot = r.cfg.Guest, r.cfg.Self, r.cfg.Machine, (*primarySide)(r), r.cfg.Store.Record(), r.cfg.Boot
 	c.MACs, c.Log, c.Now = r.cfg.Machine.MACs, r.log.Named("lockstep"), r.cfg.Clock

@@ -56,6 +56,8 @@ type Config struct {
 	Boot checkpoint.Digest
 	// Loadable proves that a captured state can be loaded here.
 	Loadable func(state []byte) error
+	// Admit is replica.Config.Admit.
+	Admit func(state []byte) error
 	// Generation prepares the machine for a cold start under an assignment; nil: nothing is to be done.
 	Generation func(pact.Assignment)
 	// Save writes the image of a guest that was suspended in a term, and may take its time. Machine and disks are at rest.
@@ -111,7 +113,7 @@ func (r *Roles) Open(cfg Config) {
 	r.side = replica.New(replica.Config{
 		Guest: cfg.Guest, Self: cfg.Self, RAM: cfg.Machine.RAM(), Disks: cfg.Store, Handler: (*replicaSide)(r),
 		Boot:   cfg.Boot,
-		Limits: checkpoint.DefaultLimits(), Check: cfg.Loadable,
+		Limits: checkpoint.DefaultLimits(), Check: cfg.Loadable, Admit: cfg.Admit,
 		Silence: t.Silence, Heartbeat: t.Heartbeat, AskAgain: t.AskAgain, FirstContact: contactSilences * t.Silence,
 		Outdated: r.AnnounceAgain, Clock: cfg.Clock, Log: cfg.Log.Named("replica"),
 	})

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Grow makes room for disks that are larger now; identity is theirs from then on. What is new counts as written: the other copy may not have it yet.
+// Grow makes room for disks that are larger now, and follows those that come or go at the end; identity is theirs from then on. What is new counts as written: the other copy may not have it yet.
 // The base stays. An error says that the file could neither be written nor be made void: the disks must not grow.
 func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	if r == nil {
@@ -27,19 +27,20 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	old, first := r.cfg.Sizes, r.first
 	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
 	words := r.lay()
+	r.wishes = nil // whose callers have found their regions named already
 	larger := func(bits []uint64) []uint64 {
 		if bits == nil {
 			return nil
 		}
 		more := make([]uint64, words)
-		for i, from := range first {
-			to := len(bits)
-			if i+1 < len(first) {
-				to = first[i+1]
+		for i, size := range sizes {
+			was := int64(0)
+			if i < len(old) {
+				was = old[i]
+				copy(more[r.first[i]:], bits[first[i]:append(first, len(bits))[i+1]])
 			}
-			copy(more[r.first[i]:], bits[from:to])
-			if at := r.first[i] * 64; sizes[i] > old[i] {
-				set(more, run{from: at + int(old[i]/r.cfg.RegionBytes), to: at + int((sizes[i]-1)/r.cfg.RegionBytes)})
+			if at := r.first[i] * 64; size > was {
+				set(more, run{from: at + int(was/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
 			}
 		}
 		return more

@@ -122,6 +122,9 @@ func (o *Origin) keep(number int, off, n int64) bool {
 		return false
 	}
 	defer o.keeping.RUnlock()
+	if number >= len(o.volumes) {
+		return true // a disk that was plugged in since
+	}
 	v := &o.volumes[number]
 	at, end := units(off, n, v.now.Size()) // a disk may have grown since
 	for at < end && !o.Dropped() {

@@ -48,6 +48,8 @@ type Mark struct {
 	Since pact.Term `json:"since,omitempty"`
 	// Device is the block device on which the copy is (blockdev.Device.ID); "": it is a file.
 	Device string `json:"device,omitempty"`
+	// Plug is that of the disk's pact.Place, where the copy was made while the guest ran: no term tells it from an earlier disk's then.
+	Plug uint32 `json:"plug,omitempty"`
 }
 
 // Errors of this package.

@@ -52,10 +52,11 @@ type Target interface {
 // moment would have left. to has one for each disk; nil leaves one out. tell, which may be nil, hears how many bytes have been gone
 // through, of how many. After an error they are of no use.
 func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int64)) error {
-	if len(to) != len(s.disks) {
-		return fmt.Errorf("%d targets for a backup of %d disks", len(to), len(s.disks))
+	disks := s.Disks()
+	if len(to) != len(disks) {
+		return fmt.Errorf("%d targets for a backup of %d disks", len(to), len(disks))
 	}
-	sizes := s.sizes() // a disk that grows meanwhile is copied as it was
+	sizes := sizesOf(disks) // a disk that grows meanwhile is copied as it was
 	if !s.gate.follow(sizes) {
 		return ErrBackupRuns
 	}
@@ -69,7 +70,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int
 	}
 	runtime.LockOSThread() // whose waits for a processor are counted
 	defer runtime.UnlockOSThread()
-	b := s.newBackup(ctx, to, sizes)
+	b := s.newBackup(ctx, disks, to, sizes)
 	if err := b.everything(tell); err != nil {
 		return err
 	}
@@ -130,6 +131,7 @@ func (r *rounds) end(before, now int, late error) error {
 // backup is one under way.
 type backup struct {
 	s     *Store
+	disks []*Disk
 	to    []Target
 	sizes []int64 // of the disks
 	ctx   context.Context
@@ -137,8 +139,8 @@ type backup struct {
 	buf   []byte
 }
 
-func (s *Store) newBackup(ctx context.Context, to []Target, sizes []int64) *backup {
-	return &backup{s: s, to: to, sizes: sizes, ctx: ctx, rest: courtesy.New(&courtesy.Thread{}, fencing.Boot), buf: make([]byte, backupPiece)}
+func (s *Store) newBackup(ctx context.Context, disks []*Disk, to []Target, sizes []int64) *backup {
+	return &backup{s: s, disks: disks, to: to, sizes: sizes, ctx: ctx, rest: courtesy.New(&courtesy.Thread{}, fencing.Boot), buf: make([]byte, backupPiece)}
 }
 
 // everything copies the disks once. What changes meanwhile is noted by the gate.
@@ -149,7 +151,7 @@ func (b *backup) everything(tell func(done, all int64)) error {
 			all += size
 		}
 	}
-	for i, d := range b.s.disks {
+	for i, d := range b.disks {
 		if b.to[i] == nil {
 			continue
 		}
@@ -303,7 +305,7 @@ func (b *backup) chunk(c chunk) []byte {
 }
 
 func (b *backup) read(disk int, data []byte, offset int64) error {
-	if n, err := b.s.disks[disk].ReadAt(data, offset); n < len(data) {
+	if n, err := b.disks[disk].ReadAt(data, offset); n < len(data) {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}

@@ -147,9 +147,9 @@ func TestBackupHasTheLastWrites(t *testing.T) {
 		}
 	}
 	write("gone", 0)
-	s.gate.follow(s.sizes())
+	s.gate.follow(sizesOf(s.Disks()))
 	defer s.gate.forget()
-	b := s.newBackup(t.Context(), files(to...), s.sizes())
+	b := s.newBackup(t.Context(), s.Disks(), files(to...), sizesOf(s.Disks()))
 	if err := b.everything(nil); err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestBackupsThatFail(t *testing.T) {
 	if err := s.Disks()[0].Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: 3600}); err != nil {
 		t.Fatal(err)
 	}
-	if !s.gate.follow(s.sizes()) {
+	if !s.gate.follow(sizesOf(s.Disks())) {
 		t.Fatal("a backup that has failed is still under way")
 	}
 	defer s.gate.forget()
@@ -217,7 +217,7 @@ func TestBackupsThatFail(t *testing.T) {
 	for s.gate.count() == 0 {
 		unix.Nanosleep(&unix.Timespec{Nsec: 1e6}, nil)
 	}
-	b := s.newBackup(t.Context(), files(to...), s.sizes())
+	b := s.newBackup(t.Context(), s.Disks(), files(to...), sizesOf(s.Disks()))
 	todo := []chunk{{1, 0}}
 	if more, err := b.last(todo); !errors.Is(err, errLate) || !slices.Equal(more, todo) {
 		t.Errorf("a disk that hangs: %v, and %v is to be copied yet", err, more)

@@ -22,8 +22,9 @@ const minRun = 64
 // It may run beside the worker: a chunk that changes meanwhile has its old or its new digest, and
 // either is right, because the writes that follow in the stream are applied after.
 func (s *Store) Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error {
-	sizes := s.sizes() // what a disk gets while it is compared reads as zeros on both hosts
-	return s.unlessHung(func() error { return s.digests(there, sizes, send) })
+	disks := s.Disks()
+	sizes := sizesOf(disks) // what a disk gets while it is compared reads as zeros on both hosts
+	return s.unlessHung(func() error { return s.digests(there, disks, sizes, send) })
 }
 
 // unlessHung waits for fn, but not for a disk that hangs.
@@ -38,7 +39,7 @@ func (s *Store) unlessHung(fn func() error) error {
 	}
 }
 
-func (s *Store) digests(there *checkpoint.DiskChanges, sizes []int64, send func(*checkpoint.DiskDigests) error) error {
+func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []int64, send func(*checkpoint.DiskDigests) error) error {
 	// Before that, a range that is reported as a hole may hold data (blockfile.NextData).
 	if err := s.w.do(s.w.syncDisks); err != nil {
 		return err
@@ -46,8 +47,8 @@ func (s *Store) digests(there *checkpoint.DiskChanges, sizes []int64, send func(
 	here := s.since(there)
 	buf := make([]byte, ChunkBytes)
 	zero := digest(make([]byte, ChunkBytes))
-	for i, d := range s.w.disks {
-		size := sizes[i]
+	for i, disk := range disks {
+		d, size := s.watch.File(disk), sizes[i]
 		chunks := uint64(size+ChunkBytes-1) / ChunkBytes
 		m := &checkpoint.DiskDigests{Disk: uint8(i), ChunkBytes: ChunkBytes}
 		var data int64 // where the next data of a sparse file begins
@@ -83,7 +84,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, sizes []int64, send func(
 				c++
 			default:
 				if k, err := d.ReadAt(buf[:n], at); err != nil && (!errors.Is(err, io.EOF) || int64(k) < n) {
-					return fmt.Errorf("read disk %s for its digests: %w", s.disks[i].Name(), err)
+					return fmt.Errorf("read disk %s for its digests: %w", disk.Name(), err)
 				}
 				m.Digests = append(m.Digests, digest(buf[:n]))
 				c++
@@ -103,7 +104,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, sizes []int64, send func(
 // since is what this host has changed since the base of the primary's answer; nil: the two records have no base in
 // common.
 func (s *Store) since(there *checkpoint.DiskChanges) *checkpoint.DiskChanges {
-	if there == nil || there.Base.IsZero() || len(there.Disks) != len(s.disks) {
+	if there == nil || there.Base.IsZero() || len(there.Disks) != len(s.all()) {
 		return nil
 	}
 	here := s.record.Since(there.Base)

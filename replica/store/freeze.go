@@ -17,8 +17,8 @@ func (s *Store) Freeze(keep func(disk int, offset, n int64) bool) (wait func() e
 
 // Readers read the disks as they are at each moment, as far as they reach now.
 func (s *Store) Readers() (all []*io.SectionReader) {
-	for _, d := range s.w.disks {
-		all = append(all, io.NewSectionReader(d, 0, d.Size()))
+	for _, d := range s.Disks() {
+		all = append(all, io.NewSectionReader(s.watch.File(d), 0, d.Size()))
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func (g *gate) leave(disk int, offset, n int64) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.written != nil {
+	if disk < len(g.written) { // one that was plugged in later is not copied
 		for c := offset >> chunkBits; c<<chunkBits < min(offset+n, g.sizes[disk]); c++ {
 			g.written[disk][c/64] |= 1 << (c % 64)
 		}

@@ -10,27 +10,35 @@ import (
 // Growable says whether the disks can become larger while the guest runs. Files can: what is new reads as zeros on both hosts. Behind the end of a
 // block device there is whatever somebody has left.
 func (s *Store) Growable() bool {
-	return !slices.ContainsFunc(s.disks, func(d *Disk) bool { return !d.ReadOnly && d.device != nil })
+	return !slices.ContainsFunc(s.all(), func(d *Disk) bool { return !d.ReadOnly && d.device != nil })
 }
 
 // Grow makes disks as large as sizes say, where they are smaller files, while a guest or its primary writes to them. It reports whether one has
 // grown.
 func (s *Store) Grow(sizes []uint64) (grown bool, err error) {
-	to := s.sizes()
-	for i, d := range s.disks {
-		if i < len(sizes) && !d.ReadOnly && d.device == nil && int64(sizes[i]) > to[i] {
-			to[i], grown = int64(sizes[i]), true
-		}
-	}
-	if !grown {
+	if disks := s.all(); slices.Equal(larger(disks, sizes), sizesOf(disks)) {
 		return false, nil
 	}
-	err = s.unlessHung(func() error { return s.watch.Do(func() error { return s.grow(to) }) })
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	disks := s.all()
+	err = s.unlessHung(func() error { return s.watch.Do(func() error { return s.grow(disks, larger(disks, sizes)) }) })
 	return err == nil, err
 }
 
-func (s *Store) grow(to []int64) error {
-	for i, d := range s.disks {
+// larger are the sizes that disks have once they have grown.
+func larger(disks []*Disk, sizes []uint64) []int64 {
+	to := sizesOf(disks)
+	for i, d := range disks {
+		if i < len(sizes) && !d.ReadOnly && d.device == nil {
+			to[i] = max(to[i], int64(sizes[i]))
+		}
+	}
+	return to
+}
+
+func (s *Store) grow(disks []*Disk, to []int64) error {
+	for i, d := range disks {
 		if to[i] == d.Size() {
 			continue
 		}
@@ -42,18 +50,24 @@ func (s *Store) grow(to []int64) error {
 			return fmt.Errorf("make disk %s %d bytes long: %w", d.Name(), to[i], err)
 		}
 	}
-	if s.record != nil {
-		id, _, err := s.identity(to)
-		if err != nil {
-			return err
-		}
-		s.allocateRecord(changes.Config{Sizes: to})
-		if err := s.record.Grow(to, id); err != nil {
-			return err
-		}
+	if err := s.layRecord(disks, to); err != nil {
+		return err
 	}
-	for i, d := range s.disks { // now it may be written there
+	for i, d := range disks { // now it may be written there
 		d.size.Store(to[i])
 	}
 	return nil
+}
+
+// layRecord makes the record of changes one of these disks, with these sizes.
+func (s *Store) layRecord(disks []*Disk, sizes []int64) error {
+	if s.record == nil {
+		return nil
+	}
+	id, _, err := identity(disks, sizes)
+	if err != nil {
+		return err
+	}
+	s.allocateRecord(changes.Config{Sizes: sizes})
+	return s.record.Grow(sizes, id)
 }

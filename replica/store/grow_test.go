@@ -22,7 +22,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 	if _, err := s.Mark(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
-	s.gate.follow(s.sizes()) // as a backup does
+	s.gate.follow(sizesOf(s.Disks())) // as a backup does
 	if !s.Growable() {
 		t.Fatal("a file can't grow")
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
@@ -12,7 +13,7 @@ import (
 // Look reads a range of a disk as of what has been committed until now, and nothing later. It returns at once; wait has
 // the content. A range that can't be read is no failure of the store.
 func (s *Store) Look(disk int, offset int64, n int) (wait func() ([]byte, error)) {
-	if disk < 0 || disk >= len(s.disks) || offset < 0 || n < 0 || int64(n) > s.disks[disk].Size()-offset {
+	if disks := s.all(); disk < 0 || disk >= len(disks) || offset < 0 || n < 0 || int64(n) > disks[disk].Size()-offset {
 		return func() ([]byte, error) {
 			return nil, fmt.Errorf("%d bytes at %d of disk %d, which is not there", n, offset, disk)
 		}
@@ -20,7 +21,9 @@ func (s *Store) Look(disk int, offset int64, n int) (wait func() ([]byte, error)
 	var data []byte
 	var readErr error
 	done := s.w.submit(func() error {
-		data, readErr = readRange(s.w.disks[disk], offset, n)
+		if readErr = os.ErrClosed; disk < len(s.w.disks) { // it may have been detached meanwhile
+			data, readErr = readRange(s.w.disks[disk], offset, n)
+		}
 		return nil
 	})
 	return func() ([]byte, error) {
@@ -51,6 +54,9 @@ func readRange(d io.ReaderAt, offset int64, n int) ([]byte, error) {
 func (s *Store) Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error)) {
 	var differ, unreadable []checkpoint.BlockRange
 	done := s.w.submit(func() error {
+		if disk >= len(s.w.disks) {
+			return nil // it has been detached meanwhile
+		}
 		for _, r := range sums {
 			same, err := holds(s.w.disks[disk], r)
 			switch {

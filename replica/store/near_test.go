@@ -25,7 +25,7 @@ func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
 	defer f.Close()
 	var over atomic.Bool
 	defer over.Store(true)
-	to := make([]Target, len(s.disks))
+	to := make([]Target, len(s.Disks()))
 	to[0] = waiting{File{f}, func() {
 		busy := make(chan struct{})
 		s.w.submit(func() error { // the disk is slow until somebody waits behind the epoch

@@ -41,13 +41,13 @@ func (s *Store) openRecord(cfg Config, doubt string) error {
 		return err
 	}
 	c := changes.Config{Doubt: doubt, RegionBytes: cfg.RegionBytes}
-	c.Sizes = s.sizes()
-	if c.Identity, c.Last, err = s.identity(c.Sizes); err != nil {
+	c.Sizes = sizesOf(s.all())
+	if c.Identity, c.Last, err = identity(s.all(), c.Sizes); err != nil {
 		return err
 	}
 	s.allocateRecord(c)
 	s.record = changes.Open(recordFile{f}, c)
-	for _, d := range s.disks {
+	for _, d := range s.all() {
 		d.changes = s.record
 	}
 	return nil
@@ -60,10 +60,10 @@ func (s *Store) allocateRecord(c changes.Config) {
 }
 
 // identity tells these disks, with these sizes, from others, and when somebody wrote to them last.
-func (s *Store) identity(sizes []int64) (id [16]byte, last changes.Last, err error) {
+func identity(disks []*Disk, sizes []int64) (id [16]byte, last changes.Last, err error) {
 	var b, counts []byte
 	le := binary.LittleEndian
-	for i, d := range s.disks {
+	for i, d := range disks {
 		if d.device != nil {
 			b = le.AppendUint64(append(b, d.device.ID...), uint64(sizes[i]))
 			count := d.written.Text()
@@ -91,7 +91,7 @@ func (s *Store) identity(sizes []int64) (id [16]byte, last changes.Last, err err
 
 // closeRecord notes when the disks were last written to. Nobody writes to them any more.
 func (s *Store) closeRecord() error {
-	_, last, err := s.identity(s.sizes())
+	_, last, err := identity(s.all(), sizesOf(s.all()))
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 
 // Sync makes the disks durable.
 func (r *Record) Sync() error {
-	for _, d := range r.s.disks {
+	for _, d := range r.s.Disks() {
 		if d.ReadOnly {
 			continue
 		}

@@ -13,8 +13,9 @@ import (
 // A file has the time of its last change, which a copy with `cp -a` keeps. A block device has none, and that of a disk whose space is allocated changes
 // whenever it is opened: these are read whole.
 func (s *Store) Stamps(goOn func() error) ([]string, error) {
-	stamps := make([]string, len(s.disks))
-	for i, d := range s.disks {
+	disks := s.Disks()
+	stamps := make([]string, len(disks))
+	for i, d := range disks {
 		var err error
 		if stamps[i], err = d.stamp(goOn); err != nil {
 			return nil, fmt.Errorf("look at disk %s: %w", d.Name(), err)

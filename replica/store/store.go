@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,10 +67,12 @@ type file interface {
 
 // Store is a guest's disks on this host.
 type Store struct {
-	guest string
-	disks []*Disk
-	marks []mark.Mark // owned by the worker after Open
-	jfile *os.File
+	guest    string
+	open     atomic.Pointer[[]*Disk] // the worker replaces it
+	count    atomic.Int32            // so many of them are the guest's
+	changing sync.Mutex              // held while disks grow, come or go
+	marks    []mark.Mark             // owned by the worker after Open
+	jfile    *os.File
 
 	record *changes.Record // nil: none
 	rfile  *os.File
@@ -99,8 +102,10 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		if err != nil {
 			return nil, err
 		}
-		disk.number, disk.gate, disk.whole = len(s.disks), &s.gate, d.Whole
-		s.disks = append(s.disks, disk)
+		disk.number, disk.gate, disk.whole = len(s.all()), &s.gate, d.Whole
+		list := append(s.all(), disk)
+		s.open.Store(&list)
+		s.Count(len(list))
 		if d.Whole && !d.ReadOnly && disk.device == nil {
 			_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other
 		}
@@ -191,7 +196,9 @@ func recoverJournal(f journal.File, size int64, disks []file, keep bool) (*journ
 		if !keep {
 			return nil
 		}
-		_, err := applyWrites(disks, e.Writes, func() error { return nil })
+		// Each write fitted when it was journalled. One that does not now was for a disk that the guest has lost since.
+		writes := slices.DeleteFunc(e.Writes, func(w checkpoint.DiskWrite) bool { return !fits(disks, &w) })
+		_, err := applyWrites(disks, writes, func() error { return nil })
 		return err
 	})
 	if err != nil {
@@ -205,12 +212,16 @@ func recoverJournal(f journal.File, size int64, disks []file, keep bool) (*journ
 	return j, j.Reset()
 }
 
+func fits(disks []file, w *checkpoint.DiskWrite) bool {
+	return int(w.Disk) < len(disks) && w.Offset >= 0 && w.Len() <= disks[w.Disk].Size()-w.Offset
+}
+
 // applyWrites writes to the disks and returns how many bytes it has written. pause is called during long writes.
 func applyWrites(disks []file, writes []checkpoint.DiskWrite, pause func() error) (int64, error) {
 	var bytes int64
 	for i := range writes {
 		w := &writes[i]
-		if int(w.Disk) >= len(disks) || w.Offset < 0 || w.Len() > disks[w.Disk].Size()-w.Offset {
+		if !fits(disks, w) {
 			return bytes, fmt.Errorf("write of %d bytes at %d of disk %d, which is not there", w.Len(), w.Offset, w.Disk)
 		}
 		d := disks[w.Disk]
@@ -230,21 +241,19 @@ func applyWrites(disks []file, writes []checkpoint.DiskWrite, pause func() error
 	return bytes, nil
 }
 
-// Disks are the open disk files, for the machine.
-func (s *Store) Disks() []*Disk { return s.disks }
-
 // Sizes are the disks' sizes in bytes.
 func (s *Store) Sizes() []uint64 {
-	out := make([]uint64, len(s.disks))
-	for i, d := range s.disks {
+	disks := s.Disks()
+	out := make([]uint64, len(disks))
+	for i, d := range disks {
 		out[i] = uint64(d.Size())
 	}
 	return out
 }
 
-func (s *Store) sizes() []int64 {
-	out := make([]int64, len(s.disks))
-	for i, d := range s.disks {
+func sizesOf(disks []*Disk) []int64 {
+	out := make([]int64, len(disks))
+	for i, d := range disks {
 		out[i] = d.Size()
 	}
 	return out
@@ -258,7 +267,7 @@ func (s *Store) Mark() (m mark.Mark, err error) {
 
 func (s *Store) writableMarks() []mark.Mark {
 	var out []mark.Mark
-	for i, d := range s.disks {
+	for i, d := range s.all() {
 		if !d.ReadOnly {
 			out = append(out, s.marks[i])
 		}
@@ -268,7 +277,7 @@ func (s *Store) writableMarks() []mark.Mark {
 
 // setMarks changes the marks durably; it runs on the worker. change returns false to leave one as it is.
 func (s *Store) setMarks(change func(*mark.Mark) bool) error {
-	for i, d := range s.disks {
+	for i, d := range s.all() {
 		m := s.marks[i]
 		if d.ReadOnly || !change(&m) {
 			continue
@@ -389,12 +398,13 @@ type Reservation struct {
 // Reserve checks an epoch's writes and finds journal space for them, waiting for older epochs to reach
 // the disks where there is none. ErrNoRoom says that the disks have had no room for some time.
 func (s *Store) Reserve(writes []checkpoint.DiskWrite, syncing bool) (Reservation, error) {
+	disks := s.all()
 	for i := range writes {
 		w := &writes[i]
-		if int(w.Disk) >= len(s.disks) || s.disks[w.Disk].ReadOnly {
+		if int(w.Disk) >= len(disks) || disks[w.Disk].ReadOnly {
 			return Reservation{}, fmt.Errorf("%w: a write to disk %d, which this guest can't write to", checkpoint.ErrCorrupt, w.Disk)
 		}
-		if w.Offset < 0 || w.Len() > s.disks[w.Disk].Size()-w.Offset {
+		if w.Offset < 0 || w.Len() > disks[w.Disk].Size()-w.Offset {
 			return Reservation{}, fmt.Errorf("%w: a write of %d bytes at %d of disk %d", checkpoint.ErrCorrupt, w.Len(), w.Offset, w.Disk)
 		}
 	}
@@ -455,7 +465,7 @@ func (s *Store) closeFiles() error {
 	if s.rfile != nil {
 		err = errors.Join(err, s.rfile.Close())
 	}
-	for _, d := range s.disks {
+	for _, d := range s.all() {
 		err = errors.Join(err, d.Close())
 	}
 	return err

@@ -33,6 +33,8 @@ type ACPIConfig struct {
 	ECAM uint64 // where the PCI Express configuration space lies
 	// HighBase and HighEnd bound what PCI devices use above 4 GiB; equal: nothing.
 	HighBase, HighEnd uint64
+	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	FirstSlot int
 }
 
 // ACPITables builds all tables.
@@ -67,9 +69,9 @@ func ACPITables(c ACPIConfig) *ACPISet {
 }
 
 // acpiTables is all tables as one block that goes to acpiBase; the RSDP is its first part.
-func acpiTables(cpus int) ([]byte, error) {
+func acpiTables(cpus, firstSlot int) ([]byte, error) {
 	const rsdpRoom = (rsdpSize + ACPIAlign - 1) / ACPIAlign * ACPIAlign
-	s := ACPITables(ACPIConfig{CPUs: cpus, ECAM: platform.ECAMBase})
+	s := ACPITables(ACPIConfig{CPUs: cpus, ECAM: platform.ECAMBase, FirstSlot: firstSlot})
 	s.place(acpiBase + rsdpRoom)
 	b := append(append(make([]byte, 0, rsdpRoom+len(s.Tables)), s.RSDP...), make([]byte, rsdpRoom-rsdpSize)...)
 	b = append(b, s.Tables...)

@@ -45,7 +45,7 @@ func walkTables(t *testing.T, block []byte) map[string][]byte {
 
 func TestTablesAreComplete(t *testing.T) {
 	for _, cpus := range []int{1, 2, MaxCPUs} {
-		block, err := acpiTables(cpus)
+		block, err := acpiTables(cpus, 6)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func TestACPICompilerAgrees(t *testing.T) {
 		return string(out)
 	}
 	for _, cpus := range []int{1, MaxCPUs} {
-		block, err := acpiTables(cpus)
+		block, err := acpiTables(cpus, 6)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,8 +20,14 @@ const (
 	amlPackage          = 0x12
 	amlMethod           = 0x14
 	amlDualNamePrefix   = 0x2e
+	amlMultiNamePrefix  = 0x2f
 	amlExtPrefix        = 0x5b
+	amlRegion           = 0x80 // after amlExtPrefix
+	amlField            = 0x81 // after amlExtPrefix
 	amlDevice           = 0x82 // after amlExtPrefix
+	amlLocal0           = 0x60
+	amlStore            = 0x70
+	amlNoTarget         = 0x00
 	amlArg0             = 0x68
 	amlArg3             = 0x6b
 	amlAnd              = 0x7b
@@ -61,18 +67,19 @@ func pkg(code []byte, terms ...[]byte) []byte {
 	return concat(code, length, body)
 }
 
-// nameString encodes a path of one or two segments, with the root prefix where it starts with a backslash
+// nameString encodes a path, with the root prefix where it starts with a backslash
 // (20.2.2).
 func nameString(name string) []byte {
 	path := strings.TrimPrefix(name, `\`)
 	b := []byte(name[:len(name)-len(path)])
-	first, second, dual := strings.Cut(path, ".")
-	if dual {
+	segments := strings.Split(path, ".")
+	if n := len(segments); n == 2 {
 		b = append(b, amlDualNamePrefix)
+	} else if n > 2 {
+		b = append(b, amlMultiNamePrefix, byte(n))
 	}
-	b = append(b, (first + "____")[:4]...)
-	if dual {
-		b = append(b, (second + "____")[:4]...)
+	for _, s := range segments {
+		b = append(b, (s + "____")[:4]...)
 	}
 	return b
 }

@@ -24,6 +24,8 @@ type Params struct {
 	Initrd  []byte // empty: none
 	Cmdline string
 	CPUs    int // vCPUs, APIC IDs 0 to CPUs-1
+	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	FirstSlot int
 	// Identity is what the machine says of itself.
 	Identity smbios.Identity
 }

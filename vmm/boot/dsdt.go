@@ -19,7 +19,7 @@ func dsdt(c ACPIConfig) []byte {
 		scope(`\_SB`, append(processors(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation())...),
 		// The handler of the event by which a changed generation ID is told: an edge, nothing to ask.
 		scope(`\_GPE`, method(fmt.Sprintf("_E%02X", platform.GPEGeneration), 0,
-			op(amlNotify, nameString(`\_SB.VGEN`), integer(0x80)))),
+			op(amlNotify, nameString(`\_SB.VGEN`), integer(0x80))), hotPlugEvent(c.FirstSlot)),
 	)
 }
 
@@ -56,6 +56,7 @@ func hostBridge(c ACPIConfig) []byte {
 		named("_CRS", resources(resource...)),
 		named("_PRT", interruptPins()),
 		osc(),
+		hotPlug(c.FirstSlot),
 		device("COM1",
 			named("_HID", eisaID("PNP0501")),
 			named("_UID", integer(1)),
@@ -86,7 +87,7 @@ func interruptPins() []byte {
 }
 
 // osc answers what of PCI Express the operating system may control (PCI Firmware Specification 3.2,
-// 4.5): the capability structures, and nothing else, for there is no hot-plug slot and no root port.
+// 4.5): the capability structures, and nothing else, for there is no root port, and hot plug goes by ACPI.
 func osc() []byte {
 	const (
 		unrecognizedUUID = 1 << 2

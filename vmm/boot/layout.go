@@ -82,7 +82,7 @@ func loadCommon(ram *memory.RAM, p Params, cmdlineMax int) (rsdp uint64, err err
 	var ebda, kib [2]byte
 	binary.LittleEndian.PutUint16(ebda[:], ebdaBase>>4)
 	binary.LittleEndian.PutUint16(kib[:], ebdaBase>>10)
-	tables, err := acpiTables(p.CPUs)
+	tables, err := acpiTables(p.CPUs, p.FirstSlot)
 	if err != nil {
 		return 0, err
 	}

@@ -13,6 +13,8 @@ import (
 type Machine struct {
 	RAM  *memory.RAM
 	CPUs int
+	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	FirstSlot int
 	// Identity is what the machine says of itself.
 	Identity smbios.Identity
 	// ECAM says where the guest's firmware has put the PCI Express configuration space. The tables follow
@@ -30,7 +32,7 @@ func (m Machine) Files() []File {
 		if !ok {
 			base = platform.ECAMBase
 		}
-		c := boot.ACPIConfig{CPUs: m.CPUs, ECAM: base}
+		c := boot.ACPIConfig{CPUs: m.CPUs, ECAM: base, FirstSlot: m.FirstSlot}
 		c.HighBase, c.HighEnd = m.HighWindow()
 		return boot.ACPITables(c)
 	}

@@ -22,7 +22,7 @@ const (
 	pm1SleepEnable = 1 << 13
 	pm1Control     = pm1SleepType | 1<<1 // what the control register keeps
 
-	gpeKnown = 1 << platform.GPEGeneration // events that can happen; the others' enable bits are kept all the same
+	gpeKnown = 1<<platform.GPEGeneration | 1<<platform.GPESlots // events that can happen; the others' enable bits are kept all the same
 )
 
 // ACPI is the fixed hardware of ACPI: the PM1a event and control registers with the power button,
@@ -65,6 +65,9 @@ func (a *ACPI) RaiseGPE(n int) {
 	a.gpeStatus |= 1 << n & gpeKnown
 	a.update()
 }
+
+// Listens says whether the guest has enabled general-purpose event n. The device lock is held.
+func (a *ACPI) Listens(n int) bool { return a.gpeEnable&(1<<n) != 0 }
 
 // Advance moves the timer on by d: the time that a guest has missed since the checkpoint that was
 // loaded. The device lock is held.

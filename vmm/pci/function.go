@@ -49,8 +49,9 @@ type Config struct {
 // Function is one device's configuration space. Its parts are added before Host.Add; afterwards it
 // belongs to the guest.
 type Function struct {
-	host *Host
-	slot int
+	host   *Host
+	slot   int
+	hidden bool // it has its slot, and is not on the bus
 
 	cfg      [configSize]byte // registers
 	writable [configSize]byte // bits that the guest may change

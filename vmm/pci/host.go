@@ -111,7 +111,7 @@ func (h *Host) remap() {
 	h.moveECAM(true)
 	var accepted []span
 	for _, f := range h.functions {
-		if f == nil {
+		if f == nil || f.hidden {
 			continue
 		}
 	bars:
@@ -218,7 +218,10 @@ func (h *Host) function(bdf int) *Function {
 	if bdf>>8 != 0 || bdf&7 != 0 {
 		return nil
 	}
-	return h.functions[bdf>>3]
+	if f := h.functions[bdf>>3]; f != nil && !f.hidden {
+		return f
+	}
+	return nil
 }
 
 // StateID implements platform.Stateful.

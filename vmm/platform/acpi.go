@@ -11,6 +11,16 @@ const (
 
 	// GPEGeneration is the general-purpose event of a changed VM generation ID (\_GPE._E00).
 	GPEGeneration = 0
+	// GPESlots is that of news in the slots for hot plug (\_GPE._E01).
+	GPESlots = 1
+
+	// SlotsPort is the first port of the registers of these slots (pci.Notices), and LastSlot the last one of them.
+	SlotsPort     = 0x640
+	SlotsInserted = 0
+	SlotsAsked    = 4
+	SlotsEject    = 8
+	SlotsSize     = 12
+	LastSlot      = 30
 
 	// SleepTypeS5 is the SLP_TYPa value of the \_S5 package. UEFI firmware takes it for granted.
 	SleepTypeS5 = 0

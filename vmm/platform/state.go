@@ -43,6 +43,40 @@ func AppendState(b []byte, parts []Stateful) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
+// Section is the payload of one section of a state; nil: there is none. It checks no more than it has to.
+func Section(b []byte, id string) []byte {
+	if len(b) < 12 {
+		return nil
+	}
+	for r := b[8 : len(b)-4]; len(r) > 0; {
+		name, s, rest, err := nextSection(r)
+		if err != nil || string(name) == id {
+			return s.data
+		}
+		r = rest
+	}
+	return nil
+}
+
+type section struct {
+	version uint16
+	data    []byte
+}
+
+// nextSection takes the first section from r, which is not empty.
+func nextSection(r []byte) (id []byte, s section, rest []byte, err error) {
+	n := int(r[0])
+	if len(r) < 1+n+6 {
+		return nil, s, nil, fmt.Errorf("%w: truncated section header", ErrState)
+	}
+	id, h := r[1:1+n], r[1+n:]
+	size := binary.LittleEndian.Uint32(h[2:])
+	if uint64(size) > uint64(len(h)-6) {
+		return nil, s, nil, fmt.Errorf("%w: section %q is truncated", ErrState, id)
+	}
+	return id, section{binary.LittleEndian.Uint16(h), h[6 : 6+size]}, h[6+size:], nil
+}
+
 // RestoreState gives each part its section of b. Every part must find its section and every
 // section its part; nothing is restored before the whole of b has been checked.
 func RestoreState(b []byte, parts []Stateful) error {
@@ -62,26 +96,16 @@ func RestoreState(b []byte, parts []Stateful) error {
 	if n := int(binary.LittleEndian.Uint16(body[6:])); n != len(parts) {
 		return fmt.Errorf("%w: %d sections for a machine of %d parts", ErrState, n, len(parts))
 	}
-	type section struct {
-		version uint16
-		data    []byte
-	}
 	found := make(map[string]section, len(parts))
 	for r := body[8:]; len(r) > 0; {
-		n := int(r[0])
-		if len(r) < 1+n+6 {
-			return fmt.Errorf("%w: truncated section header", ErrState)
+		id, s, rest, err := nextSection(r)
+		if err != nil {
+			return err
 		}
-		id, h := string(r[1:1+n]), r[1+n:]
-		size := binary.LittleEndian.Uint32(h[2:])
-		if uint64(size) > uint64(len(h)-6) {
-			return fmt.Errorf("%w: section %q is truncated", ErrState, id)
-		}
-		if _, twice := found[id]; twice {
+		if _, twice := found[string(id)]; twice {
 			return fmt.Errorf("%w: section %q is there twice", ErrState, id)
 		}
-		found[id] = section{binary.LittleEndian.Uint16(h), h[6 : 6+size]}
-		r = h[6+size:]
+		found[string(id)], r = s, rest
 	}
 	for _, p := range parts {
 		s, ok := found[p.StateID()]

@@ -118,6 +118,30 @@ func (t *Tap) attach(request *unix.Ifreq, flags uint16) error {
 		}
 		return err
 	}
+	return t.take(fd)
+}
+
+// Adopt makes a tap of queues that another process has opened as Open does, with the size of the headers set. They are closed, whatever comes of it.
+func Adopt(name string, queues []*os.File, o Options) (_ *Tap, err error) {
+	t := &Tap{name: name}
+	for _, f := range queues {
+		fd, failed := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		if failed == nil {
+			failed = errors.Join(unix.SetNonblock(fd, false), t.take(fd))
+		}
+		err = errors.Join(err, failed, f.Close())
+	}
+	if err == nil {
+		err = t.tryOffloads(o)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("tap %q: %w", name, err), t.Close())
+	}
+	return t, nil
+}
+
+// take makes a descriptor one more queue.
+func (t *Tap) take(fd int) error {
 	// os.NewFile registers descriptors that are non-blocking already, so it comes first.
 	f := os.NewFile(uintptr(fd), "tap "+t.name)
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -129,12 +153,17 @@ func (t *Tap) attach(request *unix.Ifreq, flags uint16) error {
 	return nil
 }
 
-// prepare sets the header's size and finds out now, and not at a takeover, what the kernel can't do.
+// prepare sets the header's size, and tries the offloads.
 func (t *Tap) prepare(o Options) error {
 	err := t.control(0, func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TUNSETVNETHDRSZ, headerBytes) })
 	if err != nil {
 		return fmt.Errorf("set the size of frame headers: %w", err)
 	}
+	return t.tryOffloads(o)
+}
+
+// tryOffloads finds out now, and not at a takeover, what the kernel can't do.
+func (t *Tap) tryOffloads(o Options) error {
 	if o.USO {
 		if err := t.SetOffloads(Everywhere | USO4 | USO6); err != nil {
 			return fmt.Errorf("this host's kernel has no segmentation offload for UDP (it takes Linux 6.2): create the guest's network card without uso, "+

@@ -98,6 +98,7 @@ type Sparse interface{ NextData(offset int64) int64 }
 // BlkConfig describes a disk.
 type BlkConfig struct {
 	Index    int  // the disk's number, as in Output.DiskWritten
+	Slot     int  // for hot plug (pci.Host.Insert); 0: none
 	File     File // may be a Zeroer and Sparse, too
 	ReadOnly bool
 	Serial   string // at most 20 bytes; what the guest's GET_ID returns
@@ -248,6 +249,7 @@ func (b *Blk) init(p platform.Platform, h *pci.Host, c BlkConfig) error {
 	if b.drive != nil {
 		kind = kindDrive
 	}
+	b.hotSlot = c.Slot
 	return b.attach(p, h, b, kind, c.Index, features, sizes...)
 }
 

@@ -88,6 +88,7 @@ type Tap interface {
 // NetConfig describes a NIC.
 type NetConfig struct {
 	Index int // the NIC's number, as in Output.Transmit
+	Slot  int // for hot plug (pci.Host.Insert); 0: none
 	// Tap has as many queues as the NIC is to have queue pairs. The caller closes it after the NIC.
 	Tap Tap
 	MAC net.HardwareAddr
@@ -201,6 +202,7 @@ func NewNet(p platform.Platform, h *pci.Host, c NetConfig) (*Net, error) {
 	for range files {
 		sizes = append(sizes, netQueueSize, netQueueSize)
 	}
+	n.hotSlot = c.Slot
 	if err := n.attach(p, h, n, kindNet, c.Index, features, append(sizes, netControlSize)...); err != nil {
 		return nil, err
 	}

@@ -100,6 +100,7 @@ type model interface {
 type device struct {
 	p       platform.Platform
 	name    string
+	hotSlot int // the slot for hot plug that attach takes; 0: the next free one, for good
 	model   model
 	fn      *pci.Function
 	msix    *pci.MSIX
@@ -137,7 +138,11 @@ func (d *device) attach(p platform.Platform, h *pci.Host, m model, k kind, index
 	if err := d.build(); err != nil {
 		return fmt.Errorf("%s: %w", d.name, err)
 	}
-	if err := h.Add(d.fn); err != nil {
+	add := h.Add
+	if d.hotSlot != 0 {
+		add = func(f *pci.Function) error { return h.Insert(d.hotSlot, f) }
+	}
+	if err := add(d.fn); err != nil {
 		d.msix.Close()
 		return fmt.Errorf("%s: %w", d.name, err)
 	}

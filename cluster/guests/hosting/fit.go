@@ -109,8 +109,12 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 
 // Waits warns of the hardware that a guest does not have before its next stop.
 func Waits(a pact.Assignment) (warnings []string) {
-	if waits := a.Waits(Size); len(waits) > 0 {
-		warnings = append(warnings, "until the guest is stopped and started, this waits: "+strings.Join(waits, ", "))
+	later := a.Plugged()
+	if waits := later.Waits(Size); len(waits) > 0 {
+		warnings = append(later.NeedStop(), "until the guest is stopped and started, this waits: "+strings.Join(waits, ", "))
+	}
+	if coming := a.Plugs(Size); len(coming) > 0 {
+		warnings = append(warnings, "until hot plug succeeds or the guest is stopped, this waits: "+strings.Join(coming, ", "))
 	}
 	return warnings
 }

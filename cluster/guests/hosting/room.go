@@ -37,6 +37,9 @@ type room struct {
 	Large []string `json:"large,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
+	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
+	Plugging *link.Plugging `json:"plugging,omitempty"`
+	NoPlugs  bool           `json:"no_plugs,omitempty"`
 	// Suspends says that the guest's processes here can save its memory, and ImageBytes is the room in its directory.
 	Suspends   bool   `json:"suspends,omitempty"`
 	ImageBytes uint64 `json:"image_bytes,omitempty"`
@@ -110,6 +113,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		}
 	}
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
+	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
 	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
 	memory := watch.ReadMemory("/proc")
 	here.AvailableBytes, here.TotalBytes = memory.Available<<10, (memory.Total+memory.Swap)<<10
@@ -120,6 +124,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	ours := created == 0 || created == q.Created // what an earlier guest has left is moved away, and goes on taking room
 	for i, disk := range q.Spec.AllDisks() {
 		var has diskRoom
+		number, _ := q.Spec.DiskNumber(i)
 		path := disks.Path(dir, q.Spec, i)
 		if ours {
 			device, err := disks.Device(cfg, q.Guest, q.Spec, i)
@@ -128,7 +133,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		}
 		if !has.Device && !disk.ReadOnly {
 			if err := disks.Possible(cfg.StateDir, disk.SizeBytes); err != nil {
-				lack := fmt.Sprintf("disk %d: %v", i, err)
+				lack := fmt.Sprintf("disk %d: %v", number, err)
 				here.Lacks, here.Large = append(here.Lacks, lack), append(here.Large, lack)
 			}
 		}
@@ -137,14 +142,14 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 				has.Bytes = uint64(s.Blocks) * 512 // stat(2)
 			}
 		} else if disk.ReadOnly {
-			lacks(fmt.Errorf("the read-only disk %d is not there: copy its image to %s", i, path))
+			lacks(fmt.Errorf("the read-only disk %d is not there: copy its image to %s", number, path))
 		}
 		here.Disks = append(here.Disks, has)
 	}
 	if ours {
 		here.Devices = devicesHere(cfg, q.Guest, q.Spec)
 	}
-	if q.Spec.Firmware != "" && here.Disks[len(here.Disks)-1].Bytes == 0 {
+	if q.Spec.Firmware != "" && here.Disks[q.Spec.FirmwareIndex()].Bytes == 0 {
 		lacks(cfg.Firmware.Missing())
 	}
 	free, err := watch.FreeBytes(cfg.StateDir)

@@ -85,14 +85,15 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 		name := disks.Name(s, i)
 		has[name] = true
 		now, _ := d.Blocks()
+		i, own := s.DiskNumber(i)
 		switch size, found := f.Disks[name]; {
-		case !found && i == len(s.Disks):
+		case !found && !own:
 			return nil, errors.New("the guest boots by firmware, and these disks are of one that did not: restore them as a new guest")
 		case !found:
 			notes = append(notes, fmt.Sprintf("disk %d is not among them, and will be empty", i))
 		case size > d.SizeBytes:
 			return nil, fmt.Errorf("%s had %d bytes, and has %d now: make it larger with `pollux guest set`, or restore the disks as a new guest", name, size, d.SizeBytes)
-		case i < min(len(then), len(s.Disks)) && logical(then[i]) != now:
+		case own && i < len(then) && logical(then[i]) != now:
 			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", i, logical(then[i]), now)
 		case size < d.SizeBytes:
 			notes = append(notes, fmt.Sprintf("disk %d has grown since, and stays so large: its last %s will be empty", i, hosting.Size(d.SizeBytes-size)))
@@ -131,12 +132,13 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 	s.StartAfter = slices.DeleteFunc(s.StartAfter, func(guest string) bool { return !exists(guest) })
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		d.Grown, d.Since, d.SizeBytes = nil, 0, max(d.SizeBytes, f.Disks[disks.Name(s, i)]) // it may have grown while the backup began
+		d.Grown, d.Since, d.Plug, d.SizeBytes = nil, 0, 0, max(d.SizeBytes, f.Disks[disks.Name(s, s.DiskIndex(i))]) // it may have grown while the backup began
 	}
 	if s.Identity.UUID = f.Description.UUID; !n.Same {
 		s.Identity.UUID, s.Identity.Serial, s.Identity.BoardSerial, s.Identity.ChassisSerial = "", "", "", ""
 	}
 	for i := range s.Nets {
+		s.Nets[i].Plug = 0
 		if !n.Same {
 			s.Nets[i].MAC = mac.New().String()
 		}

@@ -40,10 +40,14 @@ const markSuffix = ".mark"
 
 // Path is the file of disk i of Spec.AllDisks in a guest's directory. The firmware's is called vars.raw.
 func Path(dir string, s pact.Spec, i int) string {
-	if i >= len(s.Disks) {
-		return filepath.Join(dir, "vars.raw")
+	if number, own := s.DiskNumber(i); own {
+		return ownPath(dir, number)
 	}
-	return filepath.Join(dir, fmt.Sprintf("disk%d.raw", i))
+	return filepath.Join(dir, "vars.raw")
+}
+
+func ownPath(dir string, number int) string {
+	return filepath.Join(dir, fmt.Sprintf("disk%d.raw", number))
 }
 
 // Paths are the files of all disks of Spec.AllDisks.
@@ -115,7 +119,7 @@ func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
 // hasCopy says whether there is a copy of a disk that the guest got later. An earlier disk of the same number may have left its own.
 func hasCopy(path string, d pact.DiskSpec) bool {
 	m, err := parseMark(path)
-	return err != nil && !errors.Is(err, fs.ErrNotExist) || err == nil && max(m.Term, m.Since) > d.Since
+	return err != nil && !errors.Is(err, fs.ErrNotExist) || err == nil && (max(m.Term, m.Since) > d.Since || d.Plug != 0 && m.Plug == d.Plug)
 }
 
 func orMax(none bool, t pact.Term) pact.Term {
@@ -133,6 +137,7 @@ type written struct {
 	Term   pact.Term `json:"term"`
 	Since  pact.Term `json:"since"`
 	Device string    `json:"device"`
+	Plug   uint32    `json:"plug,omitempty"`
 }
 
 // errDamaged says that a mark can't be understood.
@@ -271,11 +276,12 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 		return err
 	}
 	for i, d := range a.Spec.AllDisks() {
+		number, _ := a.Spec.DiskNumber(i)
 		if err := clearPlace(Path(dir, a.Spec, i), d); err != nil {
 			return err
 		}
 		if device, err := Device(cfg, a.Guest, a.Spec, i); err != nil {
-			return fmt.Errorf("disk %d: %w", i, err)
+			return fmt.Errorf("disk %d: %w", number, err)
 		} else if device != nil {
 			continue
 		}
@@ -284,17 +290,17 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("look at disk %d: %w", i, err)
+			return fmt.Errorf("look at disk %d: %w", number, err)
 		}
 		switch have, want := uint64(info.Size()), d.SizeBytes; {
 		case have > want:
-			return fmt.Errorf("%s has %d bytes, the guest's disk %d is to have %d: put a file of that size there", Path(dir, a.Spec, i), have, i, want)
+			return fmt.Errorf("%s has %d bytes, the guest's disk %d is to have %d: put a file of that size there", Path(dir, a.Spec, i), have, number, want)
 		case cutOff(Path(dir, a.Spec, i), d, have):
-			return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off; restore it", Path(dir, a.Spec, i), have, i, want)
+			return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off; restore it", Path(dir, a.Spec, i), have, number, want)
 		case have < want:
 			// A disk that was made larger, an image that an operator has put there for the first start, or a file that was just being made.
 			if err := os.Truncate(Path(dir, a.Spec, i), int64(want)); err != nil {
-				return fmt.Errorf("grow disk %d to its size: %w", i, err)
+				return fmt.Errorf("grow disk %d to its size: %w", number, err)
 			}
 		}
 	}
@@ -311,6 +317,11 @@ func clearPlace(path string, d pact.DiskSpec) error {
 	if _, err := parseMark(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
 		return nil
 	}
+	return putAside(path)
+}
+
+// putAside gives a disk's file another name, and removes its mark.
+func putAside(path string) error {
 	to, err := unusedAside(path)
 	if err == nil {
 		err = durable.Rename(path, to)

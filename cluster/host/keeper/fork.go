@@ -28,5 +28,5 @@ func (h *Host) Fork(a pact.Assignment, c link.ForkConfig) (*process.Fork, error)
 		return nil, err
 	}
 	c.BootFiles = h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
-	return h.processes.Fork(p, c, a.Spec.CDROM)
+	return h.processes.Fork(p, c, a.Spec)
 }

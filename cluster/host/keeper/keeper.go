@@ -69,6 +69,7 @@ type Keeper struct {
 	unfit    string          // why this host can't run the guest, as the event log has it
 	stop     stopping
 	saved    savedMemory
+	supplies supplies
 	ends     bool            // the guest is stopped because this host shuts down
 	asks     atomic.Bool     // the guest's agent is being asked to shut it down
 	last     pact.Assignment // at the last look
@@ -373,6 +374,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	k.leave(a, p.Left && k.idle)
 	if exists {
 		k.clearImages(a)
+		k.supply(a)
 	}
 	switch held := k.host.holds(k.Guest); {
 	case held != "" && (p.Spawn || p.Blocked != ""):

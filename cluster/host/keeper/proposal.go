@@ -112,7 +112,7 @@ func mayAsk(p *process.Process, c pact.Command) string {
 		return "that is not its to say"
 	}
 	switch c.Kind {
-	case pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Confirm, pact.SetClock:
+	case pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Confirm, pact.SetClock, pact.Plug:
 		return ""
 	}
 	return fmt.Sprintf("%q is not a process's to propose", c.Kind)

@@ -258,19 +258,4 @@ func OpenIdleQueue(name string, index int) (*os.File, error) {
 }
 
 // Remove deletes a guest's taps.
-func Remove(a pact.Assignment) error {
-	var errs []error
-	for i := range a.Spec.Nets {
-		l, err := netlink.LinkByName(Name(a.Guest, i))
-		if errors.As(err, new(netlink.LinkNotFoundError)) {
-			continue
-		}
-		if err == nil {
-			err = netlink.LinkDel(l)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("remove the tap %s: %w", Name(a.Guest, i), err))
-		}
-	}
-	return errors.Join(errs...)
-}
+func Remove(a pact.Assignment) error { return RemoveFrom(a.Guest, 0) }

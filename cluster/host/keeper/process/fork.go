@@ -45,15 +45,15 @@ type Fork struct {
 	state link.ForkState
 }
 
-// Fork starts a fork of a replica's process. c lacks Process, and medium is what is in the guest's drive now. Close has to follow.
-func (h *Host) Fork(of *Process, c link.ForkConfig, medium pact.CDROM) (*Fork, error) {
+// Fork starts a fork of a replica's process. c lacks Process, and now has the guest's devices and what is in its drive. Close has to follow.
+func (h *Host) Fork(of *Process, c link.ForkConfig, now pact.Spec) (*Fork, error) {
 	own, err := link.ReadProcessConfig(of.path)
 	if err != nil {
 		return nil, err
 	}
 	c.Process = link.ProcessConfig{Guest: own.Guest, Cluster: own.Cluster, Spec: own.Spec, Firmware: own.Firmware, Confine: own.Confine}
-	c.Process.Spec.CDROM = medium
-	for i := range own.Spec.Nets {
+	c.Process.Spec.CDROM, c.Process.Spec.Disks, c.Process.Spec.Nets = now.CDROM, now.Disks, now.Nets
+	for i := range now.Nets {
 		c.Process.Taps = append(c.Process.Taps, link.ForkTap(i))
 	}
 	if own.Confine.User != 0 { // as the guest's user it could use up the threads that the replica may have

@@ -8,13 +8,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
-// Suits says whether the process has the hardware that its guest has now. It gets that at its start, and can only make disks larger. So one that has
+// Suits says whether the process has the hardware that its guest has now. It gets that at its start, and until it has a role it can only make disks larger. So one that has
 // other hardware is of no use any more: neither can the guest start in it, nor can it become a replica. Where nobody knows what it has, it suits.
 func (p *Process) Suits(s pact.Spec) bool {
 	has, grows := p.spec, p.Follows(link.GrowsDisks)
 	return has.MemoryBytes == 0 || has.MemoryBytes == s.MemoryBytes && has.CPUs == s.CPUs && has.Clock == s.Clock && has.Identity == s.Identity &&
-		slices.EqualFunc(has.Nets, s.Nets, func(a, b pact.NetSpec) bool { return a.MAC == b.MAC }) &&
-		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool { return a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes })
+		slices.EqualFunc(has.Nets, s.Nets, func(a, b pact.NetSpec) bool { return a.MAC == b.MAC && a.Place == b.Place }) &&
+		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool {
+			return a.Place == b.Place && (a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes)
+		})
 }
 
 // started is the configuration that a process was started with; its zero value: that can't be read.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -166,6 +167,30 @@ func (p *Process) Order(kind string) { p.Give(link.Order{Kind: kind}) }
 
 // Give gives the process an order.
 func (p *Process) Give(o link.Order) { p.post(link.Message{Order: &o}) }
+
+// GiveFiles gives the process an order once with each of its files, or once without any. They are closed when they are sent.
+func (p *Process) GiveFiles(o link.Order, files []*os.File) {
+	var all []link.Message
+	o.Files = len(files)
+	for i, f := range files {
+		o := o
+		o.Again = i > 0
+		all = append(all, link.Message{Order: &o, File: f})
+	}
+	if len(files) == 0 {
+		all = append(all, link.Message{Order: &o})
+	}
+	p.mu.Lock()
+	ended := p.hasEnded()
+	if !ended {
+		p.orders = append(p.orders, all...)
+	}
+	p.mu.Unlock()
+	if ended {
+		p.dropOrders(all)
+	}
+	p.wake()
+}
 
 // post sends an order, with its file if it has one.
 func (p *Process) post(m link.Message) {

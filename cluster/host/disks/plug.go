@@ -1,0 +1,61 @@
+package disks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
+// number has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
+func OpenNew(dir string, number int, d pact.DiskSpec) (*os.File, error) {
+	path := ownPath(dir, number)
+	if err := clearForNew(path, d); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = errors.Join(f.Truncate(int64(d.SizeBytes)), f.Sync(), durable.SyncDir(dir)); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("make %s %d bytes long: %w", path, d.SizeBytes, err)
+	}
+	return f, nil
+}
+
+// clearForNew leaves an empty file in the place of a new disk, or nothing.
+func clearForNew(path string, d pact.DiskSpec) error {
+	m, err := parseMark(path)
+	marked := !errors.Is(err, fs.ErrNotExist)
+	info, err := os.Lstat(path)
+	data := false
+	if err == nil {
+		if !info.Mode().IsRegular() {
+			return fmt.Errorf("%s is a link or a device, which the guest gets at its next start; or remove it", path)
+		}
+		if err = notPlanted(path, info); err == nil {
+			data, err = hasData(path)
+		}
+	}
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	case data && !marked:
+		return fmt.Errorf("%s is an image, which the guest gets at its next start; or move it away", path)
+	case data && m.Plug == d.Plug:
+		return fmt.Errorf("%s is in use already", path)
+	case data:
+		return putAside(path)
+	case marked && m.Plug != d.Plug:
+		return errors.Join(os.Remove(path+markSuffix), durable.SyncDir(filepath.Dir(path)))
+	}
+	return nil
+}

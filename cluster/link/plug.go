@@ -1,0 +1,34 @@
+package link
+
+import (
+	"reflect"
+	"slices"
+)
+
+// OrderPlug brings a file of the device that Order.Plug names (pact.Place.Plug): the disk, which is at Order.Path, or one of the Order.Files queues of
+// the tap whose name that is. Again is set for all but the first. Without a file, Order.Lacks says why there is none.
+const OrderPlug = "plug"
+
+// Plugging is what a process says of devices that come or go while its guest runs.
+type Plugging struct {
+	// Turn is that of the newest assignment of which it knows (pact.Plugging.Turn).
+	Turn uint32 `json:"turn"`
+	// Wants are the devices whose files it waits for, by pact.Place.Plug.
+	Wants []uint32 `json:"wants,omitempty"`
+	// Stuck says why steps can't be taken here.
+	Stuck []string `json:"stuck,omitempty"`
+	// Held are the devices that the guest was asked to let go of, and has not.
+	Held []string `json:"held,omitempty"`
+}
+
+// Words is for people.
+func (p *Plugging) Words() []string {
+	all := slices.Clone(p.Stuck)
+	for _, device := range p.Held {
+		all = append(all, "the guest was asked to let go of "+device+", and has not yet")
+	}
+	return all
+}
+
+// Equal reports that two say the same.
+func (p *Plugging) Equal(o *Plugging) bool { return reflect.DeepEqual(p, o) }

@@ -1,0 +1,311 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/dataplane/plug"
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/tap"
+)
+
+// plugEvery is how often a process looks at devices that are on their way.
+const plugEvery = 250 * time.Millisecond
+
+// plugs are the disks and network cards that a process has, and those that come or go. Package plug decides.
+type plugs struct {
+	wake  chan struct{}     // capacity 1: there is another assignment
+	files chan link.Message // of the daemon's
+	// shown has a bit for each slot whose device the guest sees in the newest epoch of this replica, and before has those of the one before that.
+	shown, before atomic.Uint32
+	slots         atomic.Uint32 // of the devices that the machine has
+
+	mu      sync.Mutex
+	has     pact.Spec // with the devices that the machine has
+	applied pact.Assignment
+	told    *link.Plugging // nil: nothing is on its way
+
+	// Of followPlugs alone.
+	queues []*os.File        // of a tap, as far as they have come
+	lacks  map[uint32]string // why a device could not be had, by its Plug
+}
+
+func (s *plugs) open(spec pact.Spec) {
+	s.wake, s.files, s.lacks = make(chan struct{}, 1), make(chan link.Message, 2*pact.MaxQueues), map[uint32]string{}
+	s.set(spec)
+	s.forgetEpochs()
+}
+
+// forgetEpochs begins a time as a replica, or ends one. Until an epoch has come, the guest may hold on to any device.
+func (s *plugs) forgetEpochs() {
+	s.shown.Store(0)
+	s.before.Store(^uint32(0))
+}
+
+// set notes which devices the machine has now.
+func (s *plugs) set(has pact.Spec) {
+	var slots uint32
+	for _, d := range has.Placed() {
+		slots |= 1 << d.Place().Slot
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.has = has
+	s.slots.Store(slots)
+}
+
+// devices is the spec with the devices that the machine has. Nobody may change it.
+func (s *plugs) devices() pact.Spec {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.has
+}
+
+// take keeps a file until followPlugs comes to it. The daemon sends one again that is dropped.
+func (s *plugs) take(m link.Message) {
+	select {
+	case s.files <- m:
+	default:
+		m.File.Close()
+	}
+}
+
+func (s *plugs) tell(status *link.Status) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if status.Plugging = s.told; s.told == nil {
+		return
+	}
+	for _, text := range s.told.Words() {
+		status.Facts = append(status.Facts, link.Fact{Kind: link.FactNotice, Text: text})
+	}
+}
+
+// assignPlugs does at once what takes no time, before the roles hear of the assignment: they may have to run the guest, or to save it.
+func (p *process) assignPlugs(a pact.Assignment) {
+	if a.Guest != p.cfg.Guest {
+		return
+	}
+	p.plugs.mu.Lock()
+	p.plugs.applied = a
+	p.plugs.mu.Unlock()
+	p.settlePlugs()
+	select {
+	case p.plugs.wake <- struct{}{}:
+	default:
+	}
+}
+
+// settlePlugs tells store and machine which of their devices are the guest's.
+func (p *process) settlePlugs() {
+	s := &p.plugs
+	s.mu.Lock()
+	if a := s.applied; a.Runs() || a.Suspended.Stands() { // a guest that has stopped may have other disks, which are not this process's
+		p.store.Count(plug.Disks(s.has, a, s.shown.Load()))
+	}
+	s.mu.Unlock()
+}
+
+// admit refuses an epoch in which the guest sees a device that this replica has not got. Each whole epoch passes here.
+func (p *process) admit(state []byte) error {
+	s, shown := &p.plugs, vmm.Shown(state)
+	if lacks := shown &^ s.slots.Load(); lacks != 0 {
+		return fmt.Errorf("the guest has got a device that this process has not (slots %#x)", lacks)
+	}
+	before := s.shown.Swap(shown)
+	if s.before.Store(before); shown != before {
+		p.settlePlugs() // the primary's log may be ahead of this host's
+	}
+	return nil
+}
+
+// followPlugs brings the machine to what the newest assignment says.
+func (p *process) followPlugs(ctx context.Context) {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case m := <-p.plugs.files:
+			p.takeDevice(m)
+		case <-p.plugs.wake:
+		case <-again:
+		}
+		if again = nil; p.stepPlugs() {
+			again = time.After(plugEvery)
+		}
+	}
+}
+
+func (p *process) plugView() plug.View {
+	s := &p.plugs
+	s.mu.Lock()
+	v := plug.View{Self: p.cfg.Party, Guest: s.applied, Has: s.has}
+	s.mu.Unlock()
+	v.Lacks, v.Shown = s.lacks, s.shown.Load()|s.before.Load()
+	return v
+}
+
+// stepPlugs does what is due, and reports whether something is still on its way.
+func (p *process) stepPlugs() (busy bool) {
+	v := p.plugView()
+	for _, d := range v.Gone() {
+		if err := p.dropDevice(d); err != nil {
+			p.log.Error("give up a device", zap.Stringer("device", d), zap.Error(err))
+		}
+		v = p.plugView()
+	}
+	seen := uint32(0)
+	for slot, there := range v.Wishes() {
+		wish := vmm.Ejected
+		if there {
+			wish = vmm.Plugged
+		}
+		if p.machine.Want(slot, wish) {
+			seen |= 1 << slot
+		}
+	}
+	if e := p.roles.Engine(); v.Guest.Primary == v.Self && len(v.Guest.Steps()) > 0 {
+		var s link.Status
+		if e != nil {
+			e.Status(&s)
+		}
+		v.Shown, v.Runs, v.Fills = seen, e != nil && p.machine.Runs(), s.Mode == "syncing"
+		v.Pluggable = p.machine.Pluggable()
+	}
+	told, ready := v.Decide()
+	for _, r := range ready {
+		p.control.say(link.Message{Proposal: &pact.Command{
+			Kind: pact.Plug, Guest: p.cfg.Guest, ID: fmt.Sprint("plug-", v.Self, "-", v.Guest.Term, "-", r.Turn, "-", r.Card), Term: v.Guest.Term, By: v.Self, Ready: r,
+		}})
+	}
+	if told == nil {
+		clear(p.plugs.lacks)
+	}
+	p.plugs.mu.Lock()
+	news := told != nil && !told.Equal(p.plugs.told)
+	p.plugs.told = told
+	p.plugs.mu.Unlock()
+	if news {
+		p.change("")
+	}
+	return told != nil
+}
+
+// takeDevice takes a file of the daemon's, and makes a device of it if that is still wanted.
+func (p *process) takeDevice(m link.Message) {
+	s, o := &p.plugs, m.Order
+	if !o.Again {
+		closeAll(s.queues)
+		s.queues = nil
+	}
+	if m.File != nil {
+		s.queues = append(s.queues, m.File)
+	}
+	if len(s.queues) < o.Files {
+		return
+	}
+	files, v := s.queues, p.plugView()
+	s.queues = nil
+	wanted := v.Missing()
+	i := slices.IndexFunc(wanted, func(d pact.Device) bool { return d.Place().Plug == o.Plug })
+	if i < 0 {
+		closeAll(files)
+		return
+	}
+	d, has, err := wanted[i], v.Has.Clone(), errors.New(o.Lacks)
+	switch {
+	case len(files) == 0:
+	case d.Disk != nil:
+		has.Disks, err = append(has.Disks, *d.Disk), p.addDisk(d, files[0], o.Path)
+	default:
+		has.Nets, err = append(has.Nets, *d.Card), p.addCard(*d.Card, files, o.Path)
+	}
+	if err != nil {
+		s.lacks[o.Plug] = err.Error()
+		return
+	}
+	delete(s.lacks, o.Plug)
+	s.set(has)
+	p.settlePlugs()
+	p.events.Note(audit.GuestDevice, map[string]any{"device": d.String(), "slot": d.Place().Slot, "outcome": "ready"})
+}
+
+func closeAll(files []*os.File) {
+	for _, f := range files {
+		f.Close()
+	}
+}
+
+func (p *process) addDisk(d pact.Device, sent *os.File, path string) error {
+	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // a file that has the disk's name
+	if sent.Close(); err != nil {
+		return err
+	}
+	disk, err := p.store.Attach(os.NewFile(uintptr(fd), path), int64(d.Disk.SizeBytes), d.Disk.Plug)
+	if err != nil {
+		return err
+	}
+	watched := p.watchDisk(d.Number, disk)
+	if err := p.machine.AddDisk(diskConfig(*d.Disk, watched)); err != nil {
+		return errors.Join(err, p.store.Detach())
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.disks = append(slices.Clip(p.disks), watched)
+	return nil
+}
+
+func (p *process) addCard(n pact.NetSpec, queues []*os.File, name string) error {
+	t, err := tap.Adopt(name, queues, tap.Options{USO: n.USO})
+	if err != nil {
+		return err
+	}
+	c, err := netConfig(n, t)
+	if err == nil {
+		err = p.machine.AddNet(c)
+	}
+	if err != nil {
+		return errors.Join(err, t.Close())
+	}
+	p.machine.SetLink(len(p.config.Nets), !n.Pulled)
+	p.config.Nets = append(p.config.Nets, c)
+	return nil
+}
+
+// dropDevice closes the last disk or the last network card.
+func (p *process) dropDevice(d pact.Device) error {
+	has := p.plugs.devices().Clone()
+	if d.Disk != nil {
+		has.Disks = has.Disks[:d.Number]
+	} else {
+		has.Nets = has.Nets[:d.Number]
+	}
+	p.plugs.set(has)
+	err := p.machine.Remove(d.Place().Slot)
+	if d.Disk != nil {
+		p.mu.Lock()
+		p.disks = p.disks[:d.Number]
+		p.mu.Unlock()
+		err = errors.Join(err, p.store.Detach())
+	} else {
+		if t, ok := p.config.Nets[d.Number].Tap.(*tap.Tap); ok {
+			err = errors.Join(err, t.Close())
+		}
+		p.config.Nets = slices.Clip(p.config.Nets[:d.Number])
+	}
+	p.events.Note(audit.GuestDevice, map[string]any{"device": d.String(), "slot": d.Place().Slot, "outcome": "closed"})
+	return err
+}

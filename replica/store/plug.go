@@ -1,0 +1,95 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/pollux-ha/pollux/replica/mark"
+)
+
+// A disk that is plugged into a running guest is attached first: it takes writes from then on. Nothing else knows of it before Count says that it is
+// the guest's, for the other host may never get its own.
+
+// all are the open disks, those that are only attached included.
+func (s *Store) all() []*Disk {
+	if list := s.open.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Disks are the guest's open disk files.
+func (s *Store) Disks() []*Disk {
+	all := s.all()
+	return all[:min(len(all), int(s.count.Load()))]
+}
+
+// Count says how many of the disks are the guest's. It returns at once.
+func (s *Store) Count(disks int) { s.count.Store(int32(disks)) }
+
+// Attach makes an empty file one more disk, and takes it over. It has the name by which its mark is found. Both copies of such a disk are equal
+// from the start, so it is worth what the others are worth, and gets their mark.
+func (s *Store) Attach(f *os.File, size int64, plug uint32) (*Disk, error) {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	d := &Disk{File: f, changes: s.record, number: len(s.all()), gate: &s.gate}
+	d.size.Store(size)
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // whoever has the lock is not about to end
+	err := s.watch.Do(func() error { return d.prepare(ctx) })
+	switch {
+	case err != nil:
+	case s.w.j == nil:
+		err = errors.New("the guest has no journal for it")
+	case d.device != nil || d.NextData(0) < size:
+		err = fmt.Errorf("%s is not an empty file", d.Name())
+	default:
+		err = s.onWorker(func() error { return s.attach(d, plug) })
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+func (s *Store) attach(d *Disk, plug uint32) error {
+	m := mark.Worst(s.writableMarks())
+	m.Plug, m.Device = plug, ""
+	if m.State != mark.None {
+		if err := mark.Write(d.Name(), m); err != nil {
+			return err
+		}
+	}
+	list := append(slices.Clip(s.all()), d)
+	if err := s.layRecord(list, sizesOf(list)); err != nil {
+		return err
+	}
+	s.marks, s.w.disks = append(s.marks, m), append(s.w.disks, s.watch.File(d))
+	s.open.Store(&list)
+	return nil
+}
+
+// Detach closes the last disk, with all that was committed. No machine has it any more. Its file and its mark stay.
+func (s *Store) Detach() error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	return s.onWorker(func() error {
+		n := len(s.all()) - 1
+		list, d := s.all()[:n], s.all()[n]
+		s.marks, s.w.disks = s.marks[:n], s.w.disks[:n]
+		s.open.Store(&list)
+		return errors.Join(d.Sync(), s.layRecord(list, sizesOf(list)), d.Close())
+	})
+}
+
+// onWorker runs fn after everything that was committed before. Its error is no failure of the store: the other disks are as they were.
+func (s *Store) onWorker(fn func() error) error {
+	result := make(chan error, 1)
+	if err := s.w.do(func() error { result <- s.watch.Do(fn); return nil }); err != nil {
+		return err
+	}
+	return <-result
+}

@@ -1,0 +1,55 @@
+package boot
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// Values of Notify (ACPI 6.5, 5.6.6).
+const (
+	deviceCheck  = 1
+	ejectRequest = 3
+)
+
+// hotPlug is what the host bridge has for its slots from first on (ACPI 6.5, 6.3); 0: it has none. The slots before are not declared: systemd
+// names a network card by its slot's number as soon as there is one, ens1 instead of enp0s1.
+func hotPlug(first int) []byte {
+	if first == 0 {
+		return nil
+	}
+	inserted, asked := []byte{amlLocal0}, []byte{amlLocal0 + 1}
+	terms := [][]byte{portRegisters("SLTS", platform.SlotsPort, "SINS", "SASK", "SEJC")}
+	tell := [][]byte{op(amlStore, nameString("SINS"), inserted), op(amlStore, nameString("SASK"), asked)}
+	for slot := first; slot <= platform.LastSlot; slot++ {
+		name, bit := fmt.Sprintf("SL%02d", slot), integer(1<<slot)
+		terms = append(terms, device(name,
+			named("_ADR", integer(uint32(slot)<<16)),
+			named("_SUN", integer(uint32(slot))),
+			method("_EJ0", 1, op(amlStore, bit, nameString("SEJC")))))
+		notify := func(register []byte, value uint32) []byte {
+			return pkg([]byte{amlIf}, op(amlAnd, register, bit, []byte{amlNoTarget}), op(amlNotify, nameString(name), integer(value)))
+		}
+		tell = append(tell, notify(inserted, deviceCheck), notify(asked, ejectRequest))
+	}
+	return concat(append(terms, method("TELL", 0, tell...))...)
+}
+
+// hotPlugEvent is the handler of the event by which the guest hears of these slots.
+func hotPlugEvent(first int) []byte {
+	if first == 0 {
+		return nil
+	}
+	return method(fmt.Sprintf("_E%02X", platform.GPESlots), 0, nameString(`\_SB.PCI0.TELL`))
+}
+
+// portRegisters declares registers of 32 bits that lie one behind the other (19.6.100, 19.6.48).
+func portRegisters(region string, port uint32, names ...string) []byte {
+	const systemIO, dwordAccess, writeAsZeros = 1, 3, 2 << 5
+	fields := [][]byte{nameString(region), {dwordAccess | writeAsZeros}}
+	for _, name := range names {
+		fields = append(fields, nameString(name), []byte{32})
+	}
+	return concat([]byte{amlExtPrefix, amlRegion}, nameString(region), []byte{systemIO}, integer(port), integer(uint32(4*len(names))),
+		pkg([]byte{amlExtPrefix, amlField}, fields...))
+}
