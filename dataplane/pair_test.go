@@ -56,6 +56,9 @@ type raft struct {
 	moved *sync.Cond // the assignment or a status has changed
 	mute  bool       // questions get no answer
 	asked uint32     // questions to the guest
+	// plugs is how many more commands of the kind Plug are taken; nil: all. held says that one was not.
+	plugs *int
+	held  bool
 
 	firmware link.FirmwareImage // of both hosts
 }
@@ -141,6 +144,8 @@ func (r *raft) serve(m *member, conn *link.Conn) {
 			r.moved.Broadcast()
 		case msg.Proposal != nil && r.mute:
 			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Unknown: "no quorum"}})
+		case msg.Proposal != nil && msg.Proposal.Kind == pact.Plug && !r.takesPlug():
+			r.moved.Broadcast()
 		case msg.Proposal != nil:
 			v := r.commit(*msg.Proposal)
 			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Verdict: &v}})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -25,6 +26,9 @@ const (
 	Ejected             // the guest is asked to let go of it. A reset ends its hold
 )
 
+// askAgain is the pause before a guest is asked again for a device. Windows says no while the device is in use, and does not come back to it.
+const askAgain = 30 * time.Second
+
 // pluggable is a device model that can be in a slot for hot plug.
 type pluggable interface {
 	platform.Stateful
@@ -40,8 +44,8 @@ type plugs struct {
 	host    *pci.Host
 	devices [platform.LastSlot + 1]pluggable
 	wishes  [platform.LastSlot + 1]Wish
-	asked   uint32 // slots whose devices the guest was asked for, since they were wished away
-	booted  bool   // the guest has got its ACPI tables from this machine
+	asked   [platform.LastSlot + 1]time.Time // when the guest was asked last for a device that is wished away
+	booted  bool                             // the guest has got its ACPI tables from this machine
 
 	// The state.
 	shown   uint32 // slots whose devices the guest sees
@@ -161,7 +165,7 @@ func (m *Machine) Want(slot int, w Wish) (seen bool) {
 		return false
 	}
 	if p.wishes[slot] != w {
-		p.wishes[slot], p.asked = w, p.asked&^(1<<slot)
+		p.wishes[slot], p.asked[slot] = w, time.Time{}
 	}
 	p.follow()
 	return p.shows(slot)
@@ -208,7 +212,7 @@ func (p *plugs) show(slot int, on bool) {
 	} else {
 		p.devices[slot].Reset()
 		p.notices.Asked &^= 1 << slot
-		p.asked &^= 1 << slot
+		p.asked[slot] = time.Time{}
 	}
 	p.host.Show(slot, on)
 }
@@ -231,8 +235,8 @@ func (p *plugs) follow() {
 			p.tell(&p.notices.Inserted, slot)
 		case p.wishes[slot] != Ejected:
 			p.notices.Asked &^= bit
-		case p.shows(slot) && (p.asked&bit == 0 || p.notices.Asked&bit != 0):
-			p.asked |= bit
+		case p.shows(slot) && (time.Since(p.asked[slot]) >= askAgain || p.notices.Asked&bit != 0):
+			p.asked[slot] = time.Now()
 			p.tell(&p.notices.Asked, slot)
 		}
 	}

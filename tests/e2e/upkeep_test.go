@@ -61,7 +61,10 @@ func TestUpkeep(t *testing.T) {
 			run("guest", "set", g.Name, "--disk-size", fmt.Sprintf("0=%d", 2*size))
 			run("guest", "set", g.Name, "--cable", "0=pulled")
 			run("guest", "set", g.Name, "--cable", "0=plugged")
-			holds("with a larger disk", value)
+			if out := run("guest", "set", g.Name, "--add-disk", "size=8M", "--add-net", "bridge="+bridge+",queues=2"); strings.Contains(out, "waits") {
+				t.Errorf("hot plug: %s", out)
+			}
+			holds("with a larger disk and a new one", value)
 		}
 		if out := run("guest", "backup", g.Name, "--to", dir); strings.Contains(out, "the whole disk") != (n == 0) {
 			t.Errorf("backup %d: %s", n+1, out)
@@ -74,7 +77,7 @@ func TestUpkeep(t *testing.T) {
 	if now.Mode != g.Mode || now.Term != g.Term || now.Spec.Disks[0].SizeBytes != 2*size {
 		t.Errorf("protection was lost, or the disk has not grown: %+v", now)
 	}
-	if out := run("disk", "check", dir); strings.Count(out, " whole") != 3 {
+	if out := run("disk", "check", dir); strings.Count(out, " whole") != 6 {
 		t.Errorf("the check says\n%s", out)
 	}
 
@@ -100,14 +103,19 @@ func TestUpkeep(t *testing.T) {
 	}
 	run("backup", "plan", "remove", g.Name)
 
+	// The replica has the devices that were plugged in.
+	if err := stage.Switchover(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	holds("with its new devices on the other host", "three")
 	run("guest", "set", g.Name, "--cpus", "2")
-	run("guest", "set", g.Name, "--take-back", "--memory", "96M", "--add-disk", "size=16M")
-	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB, a new disk 1 of 16 MiB\n") {
+	run("guest", "set", g.Name, "--take-back", "--memory", "96M")
+	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB\n") {
 		t.Errorf("what waits:\n%s", out)
 	}
 	holds("while other hardware waits", "three")
 	run("guest", "stop", g.Name, "--force", "--yes") // it has no power button
-	run("guest", "set", g.Name, "--add-net", "bridge="+bridge)
+	run("guest", "set", g.Name, "--add-net", "bridge="+bridge, "--add-disk", "size=16M")
 	if now, err = stage.Fresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +131,7 @@ func TestUpkeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	holds("on its other host", "two")
-	if now, err = stage.Fresh(t.Context()); err != nil || len(now.Spec.Disks) != len(g.Spec.Disks)+1 || len(now.Spec.Nets) != len(g.Spec.Nets)+1 {
+	if now, err = stage.Fresh(t.Context()); err != nil || len(now.Spec.Disks) != len(g.Spec.Disks)+2 || len(now.Spec.Nets) != len(g.Spec.Nets)+2 {
 		t.Errorf("%+v, %v", now, err)
 	}
 }

@@ -5,7 +5,15 @@ import (
 	"testing"
 )
 
-// TestNothingIsOfferedForHotPlug: an operating system takes for removable what has one of these methods or
+// Only the slots for hot plug are declared. A network card in a slot with a number would get another name in the guest.
+func TestOnlyFreeSlotsAreOffered(t *testing.T) {
+	b := dsdt(ACPIConfig{CPUs: 1, FirstSlot: 8})
+	if n := bytes.Count(b, []byte("_SUN")); n != 23 || bytes.Count(b, []byte("_EJ0")) != n || bytes.Contains(b, []byte("SL07")) || !bytes.Contains(b, []byte("SL30")) {
+		t.Errorf("%d slots, want those from 8 to 30", n)
+	}
+}
+
+// TestNothingIsOfferedForHotPlug in a machine without slots for it: an operating system takes for removable what has one of these methods or
 // objects (ACPI 6.3, 6.3), and no event could tell it of a change.
 func TestNothingIsOfferedForHotPlug(t *testing.T) {
 	b := dsdt(ACPIConfig{CPUs: MaxCPUs})

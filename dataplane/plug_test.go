@@ -1,0 +1,146 @@
+package dataplane
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/vmm"
+)
+
+// supply does what daemons do for processes that want a disk; r.mu is held.
+func (r *raft) supply(a pact.Assignment, sent map[string]bool) {
+	for party, m := range r.procs {
+		for _, s := range a.Steps() {
+			id := fmt.Sprint(party, s.Place())
+			if m.status.Plugging == nil || !slices.Contains(m.status.Plugging.Wants, s.Place().Plug) || sent[id] {
+				continue
+			}
+			f, err := disks.OpenNew(m.dir, s.Number, *s.Disk)
+			if err != nil {
+				r.t.Fatal(err)
+			}
+			_ = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderPlug, Plug: s.Place().Plug, Path: f.Name(), Files: 1}, File: f})
+			f.Close()
+			sent[id] = true
+		}
+	}
+}
+
+// takesPlug counts a command of the kind Plug; r.mu is held.
+func (r *raft) takesPlug() bool {
+	if r.plugs == nil {
+		return true
+	}
+	*r.plugs--
+	r.held = *r.plugs < 0
+	return !r.held
+}
+
+// A disk comes and goes again and again, and each time a host dies at another step. The change comes about all the same, and both hosts end with
+// the same disks.
+func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
+	r, a, b, certs := pairUp(t, func(s *pact.Spec) {
+		// Its guest does not listen for ACPI's events. That it has the slots is known after a takeover by a device in one of them.
+		s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: 1 << 20, Place: pact.Place{Slot: 8}})
+	})
+	members, sent, next := map[string]*member{"a": a, "b": b}, map[string]bool{}, pact.Incarnation(0xc0)
+	until := func(what string, is func(pact.Assignment) bool) pact.Assignment {
+		t.Helper()
+		return r.until(what, func(x pact.Assignment) bool { r.supply(x, sent); return is(x) })
+	}
+	// stopAt has the pact take so many words on a step, and no more; -1: all.
+	stopAt := func(words int) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.plugs, r.held = &words, false; words < 0 {
+			r.plugs = nil
+		}
+	}
+	primary := func() *member {
+		return members[until("it runs", pact.Assignment.Runs).Primary.Host]
+	}
+	for i, c := range []struct {
+		remove  bool
+		words   int // that are committed before
+		primary bool
+	}{
+		{false, 0, true}, {true, 0, true}, {false, 1, true}, {true, 1, true}, {false, 2, true}, {true, 2, true}, {false, 1, false}, {true, 1, false},
+	} {
+		x := until("protected", func(x pact.Assignment) bool { return x.Mode == pact.Protected })
+		h, want, victim := pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}, 3, members[x.Replica.Host]
+		if c.remove {
+			h, want = pact.Hardware{RemoveDisks: []int{2}}, 2
+		}
+		if c.primary {
+			victim = members[x.Primary.Host]
+		}
+		// It ejects nothing, but lets go by a reset.
+		letGo := func(x pact.Assignment) {
+			if m := r.procs[x.Primary]; m != nil && m.status.Plugging != nil && len(m.status.Plugging.Held) > 0 && !sent[fmt.Sprint(i, x.Primary)] {
+				sent[fmt.Sprint(i, x.Primary)] = true
+				_ = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderReset}})
+			}
+		}
+		stopAt(c.words)
+		if v := r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: x.Term, Hardware: h}); !v.Applied {
+			t.Fatal(v.Reason)
+		}
+		until(fmt.Sprintf("%+v: the step is reached", c), func(x pact.Assignment) bool { letGo(x); return len(x.Spec.Disks) == want || r.held })
+		r.kill(victim)
+		until("the other one runs it alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary != victim.p.cfg.Party })
+		stopAt(-1)
+		x = until(fmt.Sprintf("%+v: the change is done", c), func(x pact.Assignment) bool {
+			letGo(x)
+			m := r.procs[x.Primary]
+			return x.Waiting.IsZero() && m.status.Plugging == nil && len(m.p.plugs.devices().Disks) == want && m.p.machine.Runs()
+		})
+		survivor, host := primary(), victim.p.cfg.Party.Host
+		if len(x.Spec.Disks) != want || len(survivor.p.store.Sizes()) != want || r.ask(survivor) != survivor {
+			t.Fatalf("%+v: %+v, and the process has %v", c, x.Spec.Disks, survivor.p.store.Sizes())
+		}
+		word := fmt.Append(nil, "alone in round ", i)
+		if !c.remove {
+			until("the guest sees it", func(pact.Assignment) bool { return survivor.p.machine.Want(x.Spec.Disks[2].Slot, vmm.Plugged) })
+			if _, err := survivor.p.store.Disks()[2].WriteAt(word, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		next++
+		members[host] = r.launch(pact.Party{Host: host, Incarnation: next}, victim.dir, certs[host])
+		until("protected again", func(x pact.Assignment) bool { return x.Mode == pact.Protected })
+		if !c.remove {
+			if got, err := members[host].p.store.Look(2, 0, len(word))(); err != nil || string(got) != string(word) {
+				t.Fatalf("%+v: the new replica's disk holds %q, %v", c, got, err)
+			}
+		}
+	}
+	if _, err := os.Stat(filepath.Join(primary().dir, "disk2.raw")); err != nil {
+		t.Errorf("the file of the removed disk: %v", err)
+	}
+}
+
+// What is written to a disk from the moment at which it was plugged in is on the replica, which was not filled for it.
+func TestAPluggedDiskIsMirrored(t *testing.T) {
+	r, a, b, _ := pairUp(t)
+	was, sent := r.until("protected", protectedBy(partyA)), map[string]bool{}
+	r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: was.Term, Hardware: pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}})
+	r.until("the replica has an epoch with the disk", func(x pact.Assignment) bool { r.supply(x, sent); return b.p.plugs.shown.Load() != 0 })
+	if _, err := a.p.store.Disks()[1].WriteAt([]byte("mirrored"), 512); err != nil {
+		t.Fatal(err)
+	}
+	a.p.machine.CopyDisk(1, 0, 4096) // which reports it as a write of the guest is
+	now := r.until("the replica has it", func(pact.Assignment) bool { got, _ := b.p.store.Look(1, 512, 8)(); return string(got) == "mirrored" })
+	if now.Term != was.Term {
+		t.Errorf("protection was lost: %+v", now)
+	}
+
+	// A replica that lacks a device of the guest's must not pass for one.
+	b.p.plugs.slots.Store(0)
+	r.until("the primary goes on alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary == partyA })
+}
