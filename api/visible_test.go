@@ -65,6 +65,7 @@ var seen = map[string]string{
 		link.Fact: Cause Host Kind Text
 		link.Freeze: Why
 		link.Link: Address Detail State
+		link.Plugging: Held Stuck
 		link.Status: Confinement Detail Filled Guest Kept LogTrouble Mode NoRoom Off Role
 		link.SwitchFrames: Protocol
 		pact.Assignment: Desired Guest Mode

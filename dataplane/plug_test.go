@@ -72,6 +72,9 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	}{
 		{false, 0, true}, {true, 0, true}, {false, 1, true}, {true, 1, true}, {false, 2, true}, {true, 2, true}, {false, 1, false}, {true, 1, false},
 	} {
+		if testing.Short() && (c.words != 1 || !c.primary) { // under emulation: between the two words
+			continue
+		}
 		x := until("protected", func(x pact.Assignment) bool { return x.Mode == pact.Protected })
 		h, want, victim := pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}, 3, members[x.Replica.Host]
 		if c.remove {

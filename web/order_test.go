@@ -179,7 +179,8 @@ func TestSettingsAreToldAsTheyAre(t *testing.T) {
 
 // Every order of the command line about a guest has a button.
 func TestEveryOrderIsOffered(t *testing.T) {
-	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting"})
+	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting",
+		"assignment": invented.M{"spec": invented.M{"disks": []invented.M{{}, {}}, "nets": []invented.M{{}, {}}, "hosts": []string{"a"}}}})
 	for _, who := range []struct {
 		role       string
 		all, admin bool
