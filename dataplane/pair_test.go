@@ -27,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
+	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
@@ -353,6 +354,14 @@ func needsKVM(t *testing.T) {
 // pairUp boots the guest on a and protects it with b.
 func pairUp(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
 	needsKVM(t)
+	return ledgerPair(t, change...)
+}
+
+// ledgerPair is pairUp for tests that ask no more of KVM than that it runs Pollux' own guest.
+func ledgerPair(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
+	if err := kvm.Check(); err != nil {
+		t.Skipf("needs /dev/kvm: %v", err)
+	}
 	certs = certificates(t)
 	r = newRaft(t, change...)
 	a, b = r.launch(partyA, t.TempDir(), certs["a"]), r.launch(partyB, t.TempDir(), certs["b"])

@@ -167,7 +167,8 @@ func (p *process) stepPlugs() (busy bool) {
 		}
 		v = p.plugView()
 	}
-	seen := uint32(0)
+	e, seen := p.roles.Engine(), uint32(0)
+	runs := e != nil && p.machine.Runs() // first: until then the machine may have an earlier state
 	for slot, there := range v.Wishes() {
 		wish := vmm.Ejected
 		if there {
@@ -177,12 +178,15 @@ func (p *process) stepPlugs() (busy bool) {
 			seen |= 1 << slot
 		}
 	}
-	if e := p.roles.Engine(); v.Guest.Primary == v.Self && len(v.Guest.Steps()) > 0 {
+	if runs && slices.ContainsFunc(v.Guest.Steps(), func(s pact.Step) bool { return s.Remove && s.Begun }) {
+		e.EndEpoch() // the replica waits for epochs without the device, and a guest that sleeps has none
+	}
+	if v.Guest.Primary == v.Self && len(v.Guest.Steps()) > 0 {
 		var s link.Status
-		if e != nil {
+		if runs {
 			e.Status(&s)
 		}
-		v.Shown, v.Runs, v.Fills = seen, e != nil && p.machine.Runs(), s.Mode == "syncing"
+		v.Shown, v.Runs, v.Fills = seen, runs, s.Mode == "syncing"
 		v.Pluggable = p.machine.Pluggable()
 	}
 	told, ready := v.Decide()

@@ -45,7 +45,7 @@ func (r *raft) takesPlug() bool {
 // A disk comes and goes again and again, and each time a host dies at another step. The change comes about all the same, and both hosts end with
 // the same disks.
 func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
-	r, a, b, certs := pairUp(t, func(s *pact.Spec) {
+	r, a, b, certs := ledgerPair(t, func(s *pact.Spec) {
 		// Its guest does not listen for ACPI's events. That it has the slots is known after a takeover by a device in one of them.
 		s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: 1 << 20, Place: pact.Place{Slot: 8}})
 	})
@@ -54,6 +54,13 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		t.Helper()
 		return r.until(what, func(x pact.Assignment) bool { r.supply(x, sent); return is(x) })
 	}
+	defer func() {
+		for host, m := range members {
+			if said, _ := os.ReadFile(m.p.cfg.ConsoleLog); t.Failed() {
+				t.Logf("the console on %s:\n%s", host, said)
+			}
+		}
+	}()
 	// stopAt has the pact take so many words on a step, and no more; -1: all.
 	stopAt := func(words int) {
 		r.mu.Lock()
@@ -94,7 +101,14 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		if v := r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: x.Term, Hardware: h}); !v.Applied {
 			t.Fatal(v.Reason)
 		}
-		until(fmt.Sprintf("%+v: the step is reached", c), func(x pact.Assignment) bool { letGo(x); return len(x.Spec.Disks) == want || r.held })
+		until(fmt.Sprintf("%+v: the step is reached", c), func(x pact.Assignment) bool {
+			if told := r.procs[x.Primary].status.Plugging; c.remove && c.words == 0 {
+				return told != nil && len(told.Held) > 0
+			}
+			letGo(x)
+			return len(x.Spec.Disks) == want || r.held
+		})
+		r.ask(members[x.Primary.Host]) // it has booted: it measures its clocks meanwhile, which a takeover would spoil
 		r.kill(victim)
 		until("the other one runs it alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary != victim.p.cfg.Party })
 		stopAt(-1)
@@ -130,10 +144,16 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 
 // What is written to a disk from the moment at which it was plugged in is on the replica, which was not filled for it.
 func TestAPluggedDiskIsMirrored(t *testing.T) {
-	r, a, b, _ := pairUp(t)
+	r, a, b, _ := ledgerPair(t)
 	was, sent := r.until("protected", protectedBy(partyA)), map[string]bool{}
 	r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: was.Term, Hardware: pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}})
-	r.until("the replica has an epoch with the disk", func(x pact.Assignment) bool { r.supply(x, sent); return b.p.plugs.shown.Load() != 0 })
+	r.until("the guest has the disk", func(x pact.Assignment) bool {
+		r.supply(x, sent)
+		return len(x.Spec.Disks) == 2
+	})
+	for b.p.plugs.shown.Load() == 0 {
+		r.ask(a, b) // a guest that sleeps has no epochs
+	}
 	if _, err := a.p.store.Disks()[1].WriteAt([]byte("mirrored"), 512); err != nil {
 		t.Fatal(err)
 	}
@@ -145,5 +165,6 @@ func TestAPluggedDiskIsMirrored(t *testing.T) {
 
 	// A replica that lacks a device of the guest's must not pass for one.
 	b.p.plugs.slots.Store(0)
+	r.ask(a)
 	r.until("the primary goes on alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary == partyA })
 }
