@@ -246,12 +246,14 @@ func (m *Machine) Emit(nic int, frame []byte) error {
 
 // Inject gives the guest a frame, with its header, as if its NIC had received it. A frame for which it has
 // no room, or that makes no sense, is dropped.
-func (m *Machine) Inject(nic int, frame []byte) {
+func (m *Machine) Inject(nic int, frame []byte) { m.Offer(nic, frame) }
+
+// Offer is Inject for whoever tries again: it reports whether the guest has got the frame.
+func (m *Machine) Offer(nic int, frame []byte) bool {
 	m.Lock()
 	defer m.Unlock()
-	if n, ok := m.devices.nets.at(nic); ok {
-		n.Inject(frame)
-	}
+	n, ok := m.devices.nets.at(nic)
+	return ok && n.Inject(frame)
 }
 
 // OnReceive sets who hears of received frames, with their headers and the device lock held; nil for nobody. In a stay

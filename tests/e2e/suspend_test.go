@@ -165,6 +165,7 @@ func TestSuspend(t *testing.T) {
 	g := s.protected()
 	s.name, s.conn = g.Name, connect(t, s.stage)
 	first, second := g.Primary, g.Replica
+	plugIn(t, s.stage, g) // its saved state has devices that it was not booted with
 
 	t.Log("both hosts are switched off and on, and the one that was the replica resumes the guest")
 	s.learn("one")

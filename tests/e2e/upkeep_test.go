@@ -61,9 +61,7 @@ func TestUpkeep(t *testing.T) {
 			run("guest", "set", g.Name, "--disk-size", fmt.Sprintf("0=%d", 2*size))
 			run("guest", "set", g.Name, "--cable", "0=pulled")
 			run("guest", "set", g.Name, "--cable", "0=plugged")
-			if out := run("guest", "set", g.Name, "--add-disk", "size=8M", "--add-net", "bridge="+bridge+",queues=2"); strings.Contains(out, "waits") {
-				t.Errorf("hot plug: %s", out)
-			}
+			plugIn(t, stage, g)
 			holds("with a larger disk and a new one", value)
 		}
 		if out := run("guest", "backup", g.Name, "--to", dir); strings.Contains(out, "the whole disk") != (n == 0) {
@@ -108,6 +106,15 @@ func TestUpkeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	holds("with its new devices on the other host", "three")
+	if _, err := stage.AwaitProtected(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	plugOut(t, stage, g)
+	plugIn(t, stage, g) // others of the same numbers
+	if now, err = stage.Fresh(t.Context()); err != nil || now.Mode != g.Mode || now.Term != g.Term+1 {
+		t.Errorf("protection was lost when devices went and came: %+v, %v", now, err)
+	}
+	conn = connect(t, stage)
 	run("guest", "set", g.Name, "--cpus", "2")
 	run("guest", "set", g.Name, "--take-back", "--memory", "96M")
 	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB\n") {
