@@ -53,7 +53,7 @@ func bootFromDisk(t *testing.T, cpus int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := map[string]string{"/bin/pollux": pollux, "/disk": systemDisk(t, kernel), firmware.DefaultCode: firmware.DefaultCode, firmware.DefaultVars: firmware.DefaultVars}
+	files := map[string]string{"/bin/pollux": pollux, "/disk": systemDisk(t, kernel, firmwareScript), firmware.DefaultCode: firmware.DefaultCode, firmware.DefaultVars: firmware.DefaultVars}
 	err = LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {
 		for _, want := range []string{"L2: first boot", "L2: second boot, the variable says kept"} {
 			out := &transcript{}
@@ -185,11 +185,11 @@ func writeMedium(t *testing.T, tree, iso string) {
 
 // systemDisk is a disk with one FAT file system, on it GRUB where firmware looks for it, a kernel and its initial
 // RAM disk.
-func systemDisk(t *testing.T, kernel *parts.Kernel) string {
+func systemDisk(t *testing.T, kernel *parts.Kernel, script string) string {
 	t.Helper()
 	dir := t.TempDir()
 	initrd, disk, loader, menu := filepath.Join(dir, "initrd"), filepath.Join(dir, "disk"), filepath.Join(dir, "loader"), filepath.Join(dir, "grub.cfg")
-	if err := parts.WriteGuestInit(kernel, initrd, firmwareScript, nil, "efivarfs"); err != nil {
+	if err := parts.WriteGuestInit(kernel, initrd, script, nil, "efivarfs"); err != nil {
 		t.Fatal(err)
 	}
 	config := "search --no-floppy --file --set=root /vmlinuz\nlinux /vmlinuz " + parts.GuestCmdline + "\ninitrd /initrd\nboot\n"

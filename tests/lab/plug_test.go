@@ -2,86 +2,71 @@ package lab
 
 import (
 	"context"
-	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// deviceWatcher tells again and again which disks and network cards the guest has beside the first ones. It writes a word to a disk that has none,
-// reads it past the cache, and asks for an address on each card.
+// deviceWatcher tells again and again which network cards the guest has, and which disks beside the first. It writes a word to a disk that has none,
+// reads it past the cache, and sends on each card.
 const deviceWatcher = `while :; do
 	has=
 	for d in /sys/block/vd[b-z]; do
 		[ -e $d ] || continue
 		dev=/dev/${d##*/}
 		word() { dd if=$dev bs=512 count=1 iflag=direct 2>/dev/null | head -c 4; }
-		if [ "$(word)" != kept ]; then printf kept | dd of=$dev conv=fsync 2>/dev/null && echo "guest: writes $dev"; fi
+		if [ -b $dev ] && [ "$(word)" != kept ]; then printf kept | dd of=$dev conv=fsync 2>/dev/null; fi
 		has="$has ${d##*/}=$(cat $d/serial),$(cat $d/size),$(word)"
 	done
-	for n in /sys/class/net/eth[1-9]; do
+	for n in /sys/class/net/eth*; do
 		[ -e $n ] || continue
-		ifconfig ${n##*/} up
-		udhcpc -n -q -t 3 -T 2 -i ${n##*/} -s /bin/true >/dev/null 2>&1 && has="$has ${n##*/}=answered" || has="$has ${n##*/}=silent"
+		ifconfig ${n##*/} up && udhcpc -n -t 1 -T 1 -i ${n##*/} -s /bin/true >/dev/null 2>&1
+		has="$has ${n##*/}=$(cat $n/address)"
 	done
-	dmesg -c -r | grep -E '^<[0-3]>|WARNING: CPU|ACPI.*(Error|Warning)' | sed 's/^/guest: complains: /'
+	dmesg -c -r | grep -E '^<[0-2]>|WARNING: CPU|ACPI.*(Error|Warning)|BAR.*(no space|failed)' | sed 's/^/guest: complains: /'
 	echo "devices:$has;"
-	sleep 2
+	sleep 1
 done
 `
 
-// A stock kernel sees a disk and a network card come and go while it is protected, and keeps them over a takeover.
+// A stock kernel sees a disk and a network card come and go, and keeps them when it goes on from a state, and over a reset.
 func TestStockKernelTakesHotPlug(t *testing.T) {
-	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(20*time.Minute))
-	defer cancel()
-	s := try(ctx, t, Options{Data: scripted(ctx, t, deviceWatcher, nil)})
-	a, b := s.l.Host("a"), s.l.Host("b")
-	console := func(h *Host) string {
-		said, _ := h.Exec(ctx, "cat", "/data/pollux/guests/g/console.log") // it is asked again
-		return said
-	}
-	has := func(h *Host, devices string) {
-		t.Helper()
-		before := len(console(h))
-		s.until(ctx, fmt.Sprintf("on %s the guest has %q", h.Name, devices), time.Second, func() (bool, error) {
-			said := console(h)
-			return strings.Contains(said[min(before, len(said)):], "devices:"+devices+";"), fmt.Errorf("it says %s", end(said, 600))
+	needTools(t)
+	for _, from := range []string{"kernel", "uefi"} {
+		t.Run(from, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(15*time.Minute))
+			defer cancel()
+			kernel, err := parts.Fetch(ctx, parts.Cloud)
+			if err != nil {
+				t.Fatal(err)
+			}
+			plugger, err := parts.Program(ctx, "./tests/lab/plugger")
+			if err != nil {
+				t.Fatal(err)
+			}
+			files, argv := map[string]string{"/bin/plugger": plugger}, []string{"plugger", "/disk"}
+			if from == "kernel" {
+				for name, file := range scripted(ctx, t, deviceWatcher, nil) {
+					files["/"+name] = file
+				}
+				argv = []string{"plugger", "/vmlinuz", "/guest.cpio", Processor("").GuestCmdline()}
+			} else if _, err := firmware.ReadImage("", ""); err != nil {
+				t.Skipf("needs lab: %v", err)
+			} else {
+				files["/disk"], files[firmware.DefaultCode], files[firmware.DefaultVars] = systemDisk(t, kernel, deviceWatcher), firmware.DefaultCode, firmware.DefaultVars
+			}
+			out := &transcript{}
+			err = LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {
+				return m.Run(ctx, emulator.Command{Argv: argv, Stdin: strings.NewReader(""), Stdout: io.MultiWriter(out, t.Output()), Stderr: out})
+			})
+			if err != nil || strings.Contains(out.String(), "guest: complains") {
+				t.Errorf("%v, or the guest complains", err)
+			}
 		})
-	}
-	set := func(h *Host, words ...string) {
-		t.Helper()
-		said, err := s.c.Pollux(ctx, h, append([]string{"guest", "set", "g"}, words...)...)
-		s.must(fmt.Sprintf("%s: %s", words, said), err)
-	}
-	const disk, card = " vdb=pollux-1,32768,kept", " eth1=answered"
-
-	s.start(ctx, ofStock("--memory", "128M", "--cpus", "1", "--disk", "size=16M", "--net", "bridge=lan")...)
-	has(a, "")
-	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	// The process that has not booted the guest has to find out by itself that it listens.
-	s.must("it is switched over", s.c.Switchover(ctx, "g"))
-	s.must("it runs on b", s.c.WaitPrimary(ctx, "g", b))
-	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	set(b, "--add-disk", "size=16M", "--add-net", "bridge=lan")
-	has(b, disk+card)
-	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	said := console(b)
-
-	s.must("the plug of b is pulled", b.PowerCut())
-	s.must("the guest runs on a", s.c.WaitPrimary(ctx, "g", a))
-	has(a, disk+card)
-	s.must("b is on again", b.PowerOn(ctx))
-	s.must("the guest is protected again", s.c.WaitProtected(ctx, "g"))
-	set(a, "--remove-disk", "1", "--remove-net", "1")
-	has(a, "")
-	s.must("it is switched over", s.c.Switchover(ctx, "g"))
-	has(b, "")
-	g, err := s.c.Status(ctx, "g")
-	if s.must("it has a status", err); len(g.Spec.Disks) != 1 || len(g.Spec.Nets) != 1 || !g.Assignment.Waiting.IsZero() {
-		t.Errorf("after the removal: %+v", g.Assignment)
-	}
-	if there := console(a); strings.Contains(there, "guest: writes") || strings.Contains(there+said, "guest: complains") {
-		t.Errorf("the guest has lost what it wrote to the disk, or complains.\nOn a:\n%s\nOn b:\n%s", there, said)
 	}
 }

@@ -1,0 +1,150 @@
+// Command plugger runs on a host of the lab. It boots the guest of tests/lab/plug_test.go, plugs a disk and a network card in and out, and checks what
+// the guest says of them. Its arguments are a kernel, an initial RAM disk and a command line, or a disk for the firmware to boot.
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/firmware"
+	"github.com/pollux-ha/pollux/vmm/platform"
+	"github.com/pollux-ha/pollux/vmm/tap"
+)
+
+const (
+	diskSlot, cardSlot = 8, 7
+	both               = "devices: vdb=pollux-1,2048,kept eth0=02:00:00:00:00:07;"
+	none               = "devices:;"
+)
+
+type file struct {
+	*os.File
+	size int64
+}
+
+func (f file) Size() int64 { return f.size }
+
+// open opens a disk, and makes it that large where size is not 0.
+func open(path string, size int64) file {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	must(err)
+	if size != 0 {
+		must(f.Truncate(size))
+	}
+	info, err := f.Stat()
+	must(err)
+	return file{f, info.Size()}
+}
+
+// output keeps what the guest says, and counts its frames.
+type output struct {
+	mu     sync.Mutex
+	said   []byte
+	frames atomic.Int64
+}
+
+func (o *output) Transmit(int, []byte)               { o.frames.Add(1) }
+func (o *output) Agent([]byte)                       {}
+func (o *output) DiskWritten(int, int64, []byte)     {}
+func (o *output) DiskZeroed(int, int64, int64, bool) {}
+
+func (o *output) Console(p []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.said = append(o.said, p...)
+	fmt.Print(string(p))
+}
+
+// says waits until the guest says something, from now on.
+func (o *output) says(words string) {
+	o.mu.Lock()
+	o.said = nil
+	o.mu.Unlock()
+	until(words, func() bool {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return bytes.Contains(o.said, []byte(words))
+	})
+}
+
+// until has no end of its own: the test has one.
+func until(what string, is func() bool) {
+	for !is() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	fmt.Printf("plugger: has seen %q\n", what)
+}
+
+func must(err error) {
+	if err != nil {
+		fmt.Println("plugger:", err)
+		os.Exit(1)
+	}
+}
+
+func main() {
+	out, states := &output{}, make(chan []byte, 1)
+	cfg := vmm.Config{MemoryBytes: 128 << 20, CPUs: 1, FirstSlot: cardSlot, Output: out, OnPause: func(p *vmm.Pause) bool {
+		state, err := p.State()
+		must(err)
+		states <- state
+		return false
+	}}
+	var err error
+	if len(os.Args) == 4 {
+		cfg.Cmdline, cfg.Disks = os.Args[3], []vmm.DiskConfig{{File: open("/first", 1<<20)}}
+		cfg.Kernel, err = os.ReadFile(os.Args[1])
+		must(err)
+		cfg.Initrd, err = os.ReadFile(os.Args[2])
+	} else {
+		cfg.MemoryBytes, cfg.Disks = 320<<20, []vmm.DiskConfig{{File: open(os.Args[1], 0)}}
+		cfg.Firmware = &vmm.FirmwareConfig{File: open("/vars", platform.FlashSize)}
+		cfg.Firmware.Image, err = firmware.ReadImage("", "")
+	}
+	must(err)
+	m, err := vmm.New(cfg)
+	must(err)
+	// goOn has the guest go on from a state, as after a takeover.
+	goOn := func() {
+		m.RequestPause()
+		state := <-states
+		must(errors.Join(m.Stop(), m.LoadState(state), m.Start()))
+	}
+	must(errors.Join(m.Boot(), m.Start()))
+	out.says(none)
+	goOn()
+	until("that the guest listens", m.Pluggable)
+
+	t, err := tap.Open("plug0", tap.Options{})
+	must(err)
+	must(m.AddDisk(vmm.DiskConfig{File: open("/plugged", 1<<20), Slot: diskSlot}))
+	must(m.AddNet(vmm.NetConfig{Tap: t, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Slot: cardSlot}))
+	m.Want(diskSlot, vmm.Plugged)
+	m.Want(cardSlot, vmm.Plugged)
+	out.says(both)
+	goOn()
+	sent := out.frames.Load()
+	out.says(both)
+	until("frames on the card", func() bool { return out.frames.Load() > sent })
+
+	until("that both are ejected", func() bool {
+		disk, card := m.Want(diskSlot, vmm.Ejected), m.Want(cardSlot, vmm.Ejected)
+		return !disk && !card
+	})
+	out.says(none)
+
+	// It finds them at its boot, too.
+	m.Want(diskSlot, vmm.Plugged)
+	m.Want(cardSlot, vmm.Plugged)
+	out.says(both)
+	must(m.Reset(nil))
+	out.says(both)
+	must(m.Close())
+}
