@@ -54,6 +54,8 @@ const (
 	GuestSuspend Kind = "guest-suspend"
 	// A process of the guest has got a disk or a network card for hot plug, or has given one up: device, slot, outcome.
 	GuestDevice Kind = "guest-device"
+	// An export of the guest's disks on this host is over: reason, seconds, kept_bytes.
+	GuestExport Kind = "guest-export"
 	// What a plan for backups has done: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
 	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
@@ -65,7 +67,7 @@ const (
 // Kinds are all of them.
 func Kinds() []Kind {
 	return []Kind{
-		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, Protect, GoSolo, RoleChange, Takeover, Switchover,
+		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, GuestExport, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestRestore, GuestSnapshot,
 		GuestSuspend, GuestDevice,

@@ -54,6 +54,10 @@ test)
 parts)
 	need prometheus prometheus # has promtool
 	need slapd slapd
+	# Backup programs.
+	need restic restic
+	need nbdcopy libnbd-bin
+	need qemu-nbd qemu-utils
 	# Proxies in front of the console.
 	need nginx nginx
 	need apache2 apache2
@@ -64,6 +68,15 @@ parts)
 	need rsyslogd rsyslog
 	need snmptrapd snmptrapd
 	[ -e /usr/lib/rsyslog/lmnsd_gtls.so ] || [ -e /usr/lib/x86_64-linux-gnu/rsyslog/lmnsd_gtls.so ] || missing="$missing rsyslog-gnutls"
+	# Phony disks of Windows: what puts drivers into them, and what reads these back.
+	need ntfscp ntfs-3g
+	need hivexregedit libwin-hivex-perl
+	need mcopy mtools
+	need xorriso xorriso
+	need sfdisk fdisk
+	need qemu-img qemu-utils
+	need fls sleuthkit
+	need reglookup reglookup
 	# Packages, and a Debian with systemd that they are installed on.
 	need lintian lintian
 	need mmdebstrap mmdebstrap

@@ -119,6 +119,8 @@ func TestDrills(t *testing.T) {
 		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 4+d.repeated &&
 			strings.Count(out, `"same_seconds"`) == 3+d.repeated
 	})
+	t.Run("exports", func(t *testing.T) { exports(t, d.Stage, d.guest.Primary) })
+	d.countsOn()
 }
 
 // configure gives the replica's host the commands of the test.
