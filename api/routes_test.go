@@ -57,6 +57,7 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/revert":             "administrator",
 	"POST /api/v1/guests/{name}/clone":              "administrator",
 	"POST /api/v1/guests/{name}/snapshot":           "administrator",
+	"POST /api/v1/guests/{name}/snapshot-schedule":  "administrator",
 	"POST /api/v1/guests/{name}/delete-snapshot":    "administrator",
 	"POST /api/v1/guests/{name}/cancel":             "administrator",
 	"GET /api/v1/guests/{name}/snapshots":           "viewer auditor operator administrator",
