@@ -52,6 +52,8 @@ const (
 	GuestSnapshot Kind = "guest-snapshot"
 	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
+	// A process of the guest has got a disk or a network card for hot plug, or has given one up: device, slot, outcome.
+	GuestDevice Kind = "guest-device"
 	// An export of the guest's disks on this host is over: reason, seconds, kept_bytes.
 	GuestExport Kind = "guest-export"
 	// What a plan for backups has done: outcome, and path or error.
@@ -68,7 +70,7 @@ func Kinds() []Kind {
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, GuestExport, Protect, GoSolo, RoleChange, Takeover, Switchover,
 		Surrender, Fault, Heal, Fence, DiskMark, Membership, Operator, Alert, Access, LogRepair, LogTrim, LogBreak, Qualification,
 		GuestRestore, GuestSnapshot,
-		GuestSuspend,
+		GuestSuspend, GuestDevice,
 		SiteCopy, BackupPlan,
 		Drill,
 	}

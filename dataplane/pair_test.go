@@ -27,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
+	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
@@ -56,6 +57,9 @@ type raft struct {
 	moved *sync.Cond // the assignment or a status has changed
 	mute  bool       // questions get no answer
 	asked uint32     // questions to the guest
+	// plugs is how many more commands of the kind Plug are taken; nil: all. held says that one was not.
+	plugs *int
+	held  bool
 
 	firmware link.FirmwareImage // of both hosts
 }
@@ -141,6 +145,8 @@ func (r *raft) serve(m *member, conn *link.Conn) {
 			r.moved.Broadcast()
 		case msg.Proposal != nil && r.mute:
 			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Unknown: "no quorum"}})
+		case msg.Proposal != nil && msg.Proposal.Kind == pact.Plug && !r.takesPlug():
+			r.moved.Broadcast()
 		case msg.Proposal != nil:
 			v := r.commit(*msg.Proposal)
 			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Verdict: &v}})
@@ -348,6 +354,14 @@ func needsKVM(t *testing.T) {
 // pairUp boots the guest on a and protects it with b.
 func pairUp(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
 	needsKVM(t)
+	return ledgerPair(t, change...)
+}
+
+// ledgerPair is pairUp for tests that ask no more of KVM than that it runs Pollux' own guest.
+func ledgerPair(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
+	if err := kvm.Check(); err != nil {
+		t.Skipf("needs /dev/kvm: %v", err)
+	}
 	certs = certificates(t)
 	r = newRaft(t, change...)
 	a, b = r.launch(partyA, t.TempDir(), certs["a"]), r.launch(partyB, t.TempDir(), certs["b"])

@@ -31,6 +31,10 @@ func forms(v reflect.Type, path, level string, each func(path, level string)) {
 			if name == "-" {
 				continue
 			}
+			if f.Anonymous && name == "" { // its fields are those of the struct around it
+				forms(f.Type, path, level, each)
+				continue
+			}
 			at := level
 			if tag := f.Tag.Get("level"); tag != "" {
 				at = tag

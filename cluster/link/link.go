@@ -92,6 +92,7 @@ type Order struct {
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
+	Plug uint32      `json:"plug,omitempty"` // of a plug order
 	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
 	// MemoryRoom, in a backup order with Stream, asks for the guest's memory, too. So many bytes may be kept meanwhile of what the guest overwrites.
 	MemoryRoom int64 `json:"memory_room,omitempty"`
@@ -203,6 +204,9 @@ type Status struct {
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
 	Export *Export `json:"export,omitempty"` // that is under way; nil: none
+
+	// Plugging is of devices that come or go; nil: none does.
+	Plugging *Plugging `json:"plugging,omitempty"`
 
 	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
 	Memory *Memory `json:"memory,omitempty"`

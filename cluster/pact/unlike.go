@@ -33,10 +33,10 @@ func (s Spec) machine() Spec {
 	s.Hosts, s.StartAfter, s.OnPanic, s.DropReplicaMS, s.StopMS, s.UserFiles, s.Test = nil, nil, "", 0, 0, false, false
 	s.CPU.Policy, s.Clock, s.ClockOffset, s.CDROM = "", "", 0, CDROM{Drive: s.CDROM.Drive}
 	for i := range s.Disks {
-		s.Disks[i].Grown, s.Disks[i].Since = nil, 0
+		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug = nil, 0, 0
 	}
 	for i := range s.Nets {
-		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled = "", false, false
+		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug = "", false, false, 0
 	}
 	return s
 }

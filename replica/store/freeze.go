@@ -65,8 +65,8 @@ func (s *Store) BackupAt(ctx context.Context, f Frozen, to []Target, tell func(d
 
 // Readers read the disks as they are at each moment, as far as they reach now.
 func (s *Store) Readers() (all []*io.SectionReader) {
-	for _, d := range s.w.disks {
-		all = append(all, io.NewSectionReader(d, 0, d.Size()))
+	for _, d := range s.Disks() {
+		all = append(all, io.NewSectionReader(s.watch.File(d), 0, d.Size()))
 	}
 	return all
 }

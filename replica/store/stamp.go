@@ -13,8 +13,9 @@ func (s *Store) Stamps(goOn func() error) ([]string, error) { return s.stamps(tr
 func (s *Store) FixedStamps(goOn func() error) ([]string, error) { return s.stamps(false, goOn) }
 
 func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
-	stamps := make([]string, len(s.disks))
-	for i, d := range s.disks {
+	disks := s.Disks()
+	stamps := make([]string, len(disks))
+	for i, d := range disks {
 		if !all && !d.ReadOnly {
 			continue
 		}

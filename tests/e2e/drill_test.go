@@ -49,6 +49,7 @@ func TestDrills(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.replica = d.Node(d.guest.Replica)
+	plugIn(t, d.Stage, d.guest) // a fork has devices that its replica was not started with
 	d.configure()
 	defer d.count()()
 

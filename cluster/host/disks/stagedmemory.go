@@ -43,7 +43,8 @@ func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, 
 		if err != nil {
 			return err
 		}
-		stamps[i], err = durable.Stamp(f, int64(d.SizeBytes), i >= len(spec.Disks), ctx.Err)
+		_, own := spec.DiskNumber(i)
+		stamps[i], err = durable.Stamp(f, int64(d.SizeBytes), !own, ctx.Err)
 		if err = errors.Join(err, f.Close()); err != nil {
 			return err
 		}
