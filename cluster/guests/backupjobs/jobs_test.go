@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -29,7 +30,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
 	group := tasks.New(ctx)
 	t.Cleanup(group.Wait)
-	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Records: records.New(zap.NewNop())})
+	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(keeper.Host), Records: records.New(zap.NewNop())})
 	plan := func(guest string, age time.Duration) *pact.Assignment {
 		consensustest.Guest(t, node, guest, pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, pact.Command{Kind: pact.Start, By: pact.Party{Host: "a", Incarnation: 1}})
 		a, _ := node.Guest(guest)
