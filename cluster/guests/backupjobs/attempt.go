@@ -31,7 +31,7 @@ type attempt struct {
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: d.state.Plan.Plan, day: d.state.Day(now)}
-	if j.writesTo(t.plan.Directory) || j.isCopied(d.guest.Guest) {
+	if j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
 		return
 	}
 	t.claim = d.state.Begin(j.p.Config.Name, now)
@@ -50,16 +50,6 @@ func (j *Jobs) begin(ctx context.Context, d due) {
 		delete(j.planned, d.guest.Guest)
 		j.mu.Unlock()
 	})
-}
-
-// isCopied says that the guest's process here is busy with another copy. It makes one at a time, and to wait for that is no failure.
-func (j *Jobs) isCopied(guest string) bool {
-	p, err := j.p.Keepers.Keeper(guest).CopyHolder()
-	if err != nil {
-		return false
-	}
-	_, s, _ := p.Said()
-	return s.Backup != nil && !s.Backup.Done
 }
 
 func (j *Jobs) writesTo(dir string) bool {

@@ -137,3 +137,17 @@ func (k *Keeper) breakProcess(f link.ProcessFault) error {
 	}
 	return p.Hang(f.For())
 }
+
+// IsCopied says that the guest's process here is busy with a copy of its disks. It makes one at a time, and to wait for that is no failure.
+func (h *Host) IsCopied(guest string) bool {
+	k := h.kept(guest)
+	if k == nil {
+		return false
+	}
+	p, err := k.CopyHolder()
+	if err != nil {
+		return false
+	}
+	_, s, _ := p.Said()
+	return s.Backup != nil && !s.Backup.Done
+}
