@@ -34,8 +34,8 @@ type drilling struct {
 	guest   *console.Guest // as it was at first
 	replica *demo.Node
 	counted atomic.Int64
-	// repeated counts comparisons that had to be made again.
-	repeated int
+	// comparisons counts the drills that have compared answers.
+	comparisons int
 }
 
 // A drill has the data of its moment and changes nothing. Whatever ends in the middle of one, nothing is left of it, and the guest's client notices nothing.
@@ -75,7 +75,9 @@ func TestDrills(t *testing.T) {
 	})
 	d.ownMoment()
 	d.planned()
-	d.compares()
+	if !testing.Short() { // one emulated processor needs a minute for each fork, and these are six more
+		d.compares()
+	}
 	if out, err := d.command("--probe", "command:power-off"); !exits(err, 12) || !strings.Contains(out, "the guest has stopped") {
 		t.Errorf("a drill in which the guest powers off: %v\n%s", err, out)
 	}
@@ -116,8 +118,8 @@ func TestDrills(t *testing.T) {
 	}
 	d.await("an event for each drill", func() bool {
 		out, _ := d.replica.Command(t.Context(), "", "events", "--kind", "drill", "-o", "json")
-		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 4+d.repeated &&
-			strings.Count(out, `"same_seconds"`) == 3+d.repeated
+		return strings.Count(out, `"broken-off"`) == 4 && strings.Count(out, `"failed"`) == 1 && strings.Count(out, `"answer_seconds"`) == 1+d.comparisons &&
+			strings.Count(out, `"same_seconds"`) == d.comparisons
 	})
 	t.Run("exports", func(t *testing.T) { exports(t, d.Stage, d.guest.Primary) })
 	d.countsOn()
@@ -153,6 +155,10 @@ func (d *drilling) configure() {
 func (d *drilling) count() (stop func()) {
 	conn := connect(d.t, d.Stage)
 	ctx, cancel := context.WithCancel(d.t.Context())
+	pause := 5 * time.Millisecond
+	if testing.Short() { // an emulated host has one processor for everything, and a fork gets what the guest leaves of it
+		pause = 200 * time.Millisecond
+	}
 	var client sync.WaitGroup
 	client.Go(func() {
 		for ctx.Err() == nil {
@@ -161,7 +167,7 @@ func (d *drilling) count() (stop func()) {
 				return
 			}
 			d.counted.Add(1)
-			time.Sleep(5 * time.Millisecond) // an emulated host has one processor for everything
+			time.Sleep(pause)
 		}
 	})
 	return func() {

@@ -26,7 +26,6 @@ func (d *drilling) compares() {
 		if c.Outcome == link.Different || seconds > 4 {
 			d.t.Fatalf("clients whose answers follow from their requests: %+v", c)
 		}
-		d.repeated++
 	}
 
 	if c := d.compared("4m", "LEDGER.TIME"); c.Outcome != link.Different || c.Reason != "port 6379: the content of an answer" {
@@ -37,6 +36,7 @@ func (d *drilling) compares() {
 		return strings.Contains(out, "then they differed at port 6379: the content of an answer")
 	})
 
+	d.comparisons++
 	var out string
 	var err error
 	var ordered sync.WaitGroup
@@ -83,5 +83,6 @@ func (d *drilling) compared(span string, request ...string) link.Comparison {
 		d.t.Fatalf("%v\n%s", err, out)
 	}
 	d.t.Log(r.Comparison.Words())
+	d.comparisons++
 	return *r.Comparison
 }

@@ -21,6 +21,9 @@ type exporting struct{ drilling }
 
 // exports gives a guest that has lost a host its replica back, and has backup programs read its disks while it writes on. In the end it loses the other one.
 func exports(t *testing.T, stage *demo.Stage, lost string) {
+	if testing.Short() {
+		t.Skip("too much for one emulated processor")
+	}
 	for _, need := range []string{"qemu-nbd", "nbdcopy"} {
 		if _, err := exec.LookPath(need); err != nil {
 			t.Skip("needs " + need + ": apt-get install qemu-utils libnbd-bin")

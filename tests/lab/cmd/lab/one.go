@@ -176,16 +176,12 @@ func runTest(ctx context.Context, args []string) error {
 		files[p] = p
 	}
 	files[filepath.Join(parts.Root(), "go.mod")] = filepath.Join(parts.Root(), "go.mod")
-	wanted, modules := programs, []string(nil)
-	if filepath.Base(dir) == "e2e" { // what an export needs. It is large, and makes a host slower to start
-		wanted, modules = slices.Concat(programs, []string{"qemu-nbd", "qemu-img", "qemu-io", "nbdcopy"}), []string{"fuse"}
-	}
-	for _, name := range wanted {
+	for _, name := range programs {
 		if err := addProgram(ctx, files, name); err != nil {
 			say("lab: %v", err) // its tests say that they need it
 		}
 	}
-	return lab.LoneWith(ctx, modules, files, say, func(m *emulator.Machine) error {
+	return lab.Lone(ctx, files, say, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "mkdir", "-p", dir); err != nil {
 			return err
 		}
