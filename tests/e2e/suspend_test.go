@@ -150,6 +150,13 @@ func (s *sleeper) ownFileSystem(host string) (room func(bytes uint64)) {
 	check(unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1g"))
 	s.t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	check(exec.Command("cp", "-a", old+"/.", dir).Run())
+	files, err := os.ReadDir(old)
+	check(err)
+	for _, f := range files { // BusyBox's cp keeps whole seconds only, and the disks would count as changed
+		info, err := f.Info()
+		check(err)
+		check(os.Chtimes(filepath.Join(dir, f.Name()), info.ModTime(), info.ModTime()))
+	}
 	return func(bytes uint64) {
 		var st unix.Statfs_t
 		check(unix.Statfs(dir, &st))
