@@ -38,6 +38,7 @@ type Cluster struct {
 	Witness *Machine
 
 	lab     *Lab
+	own     map[string]any  // keys of pollux.toml that the hosts of this cluster have, and those of another one don't
 	watcher *console.Client // of the witness: asking it costs the hosts little
 	mu      sync.Mutex
 	daemons map[string]*emulator.Process
@@ -67,17 +68,7 @@ func (l *Lab) Cluster(ctx context.Context) (*Cluster, error) {
 		}
 	}
 	first := l.hosts[0]
-	if _, err := first.Exec(ctx, "pollux", "init"); err != nil {
-		return nil, err
-	}
-	if err := c.startDaemon(ctx, first); err != nil {
-		return nil, err
-	}
-	err = until(ctx, "host "+first.Name+" leads its own cluster", time.Second, func() (bool, error) {
-		s, err := c.statusOn(ctx, first)
-		return err == nil && s.Quorum.Healthy, err
-	})
-	if err != nil {
+	if err := c.found(ctx, first); err != nil {
 		return nil, err
 	}
 	token, err := first.Exec(ctx, "pollux", "token", c.Witness.Name, "--role", "witness")
@@ -113,12 +104,34 @@ func (l *Lab) Cluster(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	for _, h := range l.hosts {
-		h.OnBoot(func(ctx context.Context, h *Host) error {
-			return errors.Join(c.configure(ctx, h), c.startDaemon(ctx, h))
-		})
+		h.OnBoot(c.boot)
 	}
 	l.logf("the cluster is up after %.1f s", time.Since(began).Seconds())
 	return c, nil
+}
+
+// found makes a host the first member of a cluster.
+func (c *Cluster) found(ctx context.Context, h *Host) error {
+	if _, err := h.Exec(ctx, "pollux", "init"); err != nil {
+		return err
+	}
+	if err := c.startDaemon(ctx, h); err != nil {
+		return err
+	}
+	return c.leads(ctx, h)
+}
+
+// leads waits until a host that is alone in its cluster takes orders.
+func (c *Cluster) leads(ctx context.Context, h *Host) error {
+	return until(ctx, "host "+h.Name+" leads its own cluster", time.Second, func() (bool, error) {
+		s, err := c.statusOn(ctx, h)
+		return err == nil && s.Quorum.Healthy, err
+	})
+}
+
+// boot is what a member does whenever it is switched on.
+func (c *Cluster) boot(ctx context.Context, h *Host) error {
+	return errors.Join(c.configure(ctx, h), c.startDaemon(ctx, h))
 }
 
 // until asks again and again until done; the last error is told where ctx ends first.
@@ -155,6 +168,7 @@ func (c *Cluster) configure(ctx context.Context, h *Host) error {
 	s["replication_address"] = Replication.Address(h.Number).String()
 	s["bridges"] = map[string]string{"lan": bridge}
 	maps.Copy(s, c.lab.options.Settings)
+	maps.Copy(s, c.own)
 	b, err := toml.Marshal(s)
 	if err != nil {
 		return err
@@ -191,6 +205,9 @@ func (c *Cluster) startDaemon(_ context.Context, h *Host) error {
 func (c *Cluster) startWitness(ctx context.Context, token string) error {
 	w := c.Witness
 	s := c.lab.settings(w.Name, w.Number, filepath.Join(w.Dir, "state"))
+	if t, ok := c.lab.options.Settings["timeouts"]; ok { // a leader needs the patience that its followers have
+		s["timeouts"] = t
+	}
 	s["run_dir"] = filepath.Join(w.Dir, "run")
 	b, err := toml.Marshal(s)
 	if err != nil {
@@ -204,7 +221,7 @@ func (c *Cluster) startWitness(ctx context.Context, token string) error {
 	if _, err := w.ns.Run(ctx, token, program, "join", "--config", file, "--token-file", "-"); err != nil {
 		return err
 	}
-	c.watcher = console.NewClient(filepath.Join(w.Dir, "run", "pollux.sock"))
+	c.watcher = console.NewClient(c.witnessSocket())
 	c.lab.onClose(c.WitnessOff)
 	return c.WitnessOn(ctx)
 }
@@ -252,6 +269,13 @@ func (c *Cluster) witnessIsOn() bool {
 // Pollux runs `pollux ARGS` on a host, and returns its standard output.
 func (c *Cluster) Pollux(ctx context.Context, h *Host, args ...string) (string, error) {
 	return h.Exec(ctx, append([]string{"pollux"}, args...)...)
+}
+
+func (c *Cluster) witnessSocket() string { return filepath.Join(c.Witness.Dir, "run", "pollux.sock") }
+
+// OnWitness runs `pollux ARGS` on the witness, where it costs the hosts no time and outlives either of them.
+func (c *Cluster) OnWitness(ctx context.Context, args ...string) (string, error) {
+	return c.Witness.ns.Run(ctx, "", c.lab.options.Pollux, append([]string{"--socket", c.witnessSocket()}, args...)...)
 }
 
 // operate runs `pollux ARGS` on the first host that has power and a daemon.

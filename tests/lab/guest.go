@@ -61,6 +61,9 @@ func (c *Cluster) ClusterStatus(ctx context.Context) (*console.ClusterStatus, er
 	return c.watcher.Status(ctx)
 }
 
+// Sites are the other sites, as the witness knows them.
+func (c *Cluster) Sites(ctx context.Context) ([]console.Site, error) { return c.watcher.Sites(ctx) }
+
 // Events are a host's newest events of a guest, oldest first.
 func (c *Cluster) Events(ctx context.Context, h *Host, guest string) ([]console.Event, error) {
 	out, err := c.Pollux(ctx, h, "events", "--guest", guest, "-o", "json")

@@ -37,7 +37,7 @@ type Host struct {
 // bridge is the hosts' own switch for their guests.
 const bridge = "br0"
 
-func (l *Lab) addHost(ctx context.Context, number byte, o HostOptions) error {
+func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, error) {
 	if o.CPUs == 0 {
 		o.CPUs = l.options.CPUs
 	}
@@ -50,13 +50,13 @@ func (l *Lab) addHost(ctx context.Context, number byte, o HostOptions) error {
 	h := &Host{Name: o.Name, Number: number, Dir: filepath.Join(l.Dir, o.Name), lab: l, options: o, cut: make(map[Network]bool)}
 	var err error
 	if h.make, err = Emulator(ctx, o.Processor); err != nil {
-		return err
+		return nil, err
 	}
 	if h.kernel, err = parts.Fetch(ctx, cmp.Or(l.options.Kernel, o.Processor.kernel())); err != nil {
-		return err
+		return nil, err
 	}
 	if err := os.Mkdir(h.Dir, 0o755); err != nil {
-		return err
+		return nil, err
 	}
 	files := make(map[string]string)
 	for _, m := range []map[string]string{l.options.Data, o.Data} {
@@ -67,16 +67,15 @@ func (l *Lab) addHost(ctx context.Context, number byte, o HostOptions) error {
 	if l.options.Bare {
 		bare, err := bareFiles(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		maps.Copy(files, bare)
 		h.OnBoot(mountBareRoot)
 	}
 	if err := parts.Disk(ctx, o.Name, h.disk(), h.make.DiskFormat(), o.DiskMiB, files); err != nil {
-		return fmt.Errorf("disk of %s: %w", o.Name, err)
+		return nil, fmt.Errorf("disk of %s: %w", o.Name, err)
 	}
-	l.hosts = append(l.hosts, h)
-	return nil
+	return h, nil
 }
 
 func (h *Host) disk() string { return filepath.Join(h.Dir, "data."+h.make.DiskFormat()) }

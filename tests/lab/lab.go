@@ -185,9 +185,11 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 		return nil, err
 	}
 	for i, h := range l.options.Hosts {
-		if err := l.addHost(ctx, byte(i+1), h); err != nil {
+		host, err := l.newHost(ctx, byte(i+1), h)
+		if err != nil {
 			return nil, err
 		}
+		l.hosts = append(l.hosts, host)
 	}
 	return l, nil
 }

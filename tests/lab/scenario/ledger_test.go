@@ -168,8 +168,8 @@ func (l *load) end() {
 	l.s.step("pgbench has ended")
 }
 
-// acknowledged reads from pgbench's log how many transactions each client saw committed.
-func (l *load) acknowledged() map[int]int {
+// acknowledged reads from pgbench's log how many transactions each client saw committed before a moment.
+func (l *load) acknowledged(before time.Time) map[int]int {
 	l.s.Helper()
 	logs, err := filepath.Glob(l.s.outside(fmt.Sprint("log", l.run)) + ".*")
 	if err != nil || len(logs) == 0 {
@@ -192,7 +192,15 @@ func (l *load) acknowledged() map[int]int {
 				l.s.Errorf("a transaction failed: %q", line)
 				continue
 			}
-			count[client]++
+			var sec, usec int64
+			if _, err := fmt.Sscan(fields[4]+" "+fields[5], &sec, &usec); err != nil {
+				l.s.Fatalf("pgbench's log has the line %q", line)
+			}
+			n := count[client]
+			if time.Unix(sec, usec*1000).Before(before) {
+				n++
+			}
+			count[client] = n
 		}
 	}
 	return count
@@ -200,11 +208,17 @@ func (l *load) acknowledged() map[int]int {
 
 // check compares the ledger with what the client knows, and the books with each other.
 func (l *load) check(ctx context.Context) {
+	l.s.Helper()
+	l.checkAsOf(ctx, time.Now(), time.Now())
+}
+
+// checkAsOf is check for disks of some moment between from and to. What was acknowledged later than from may be lost.
+func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 	s := l.s
 	s.Helper()
 	// One question for everything: logging in costs an emulated server more than the answer.
-	told := l.acknowledged()
-	total := 0
+	told, atMost, ever := l.acknowledged(from), l.acknowledged(to), l.acknowledged(time.Now())
+	total, kept, all := 0, 0, l.total()
 	var known []string
 	for client, n := range told {
 		known = append(known, fmt.Sprintf("(%d, %d)", l.run*100+client, n))
@@ -238,15 +252,24 @@ func (l *load) check(ctx context.Context) {
 		if there != n {
 			s.Errorf("client %d was told of %d commits, and the ledger has %d of them", client, n, there)
 		}
-		if have > n+1 || last > n+1 {
+		if n := atMost[client-l.run*100]; have > n+1 || last > n+1 {
 			s.Errorf("client %d was told of %d commits, and the ledger has %d, the last is %d: more than the one that may have been in flight", client, n, have, last)
 		}
-		seen++
+		seen, kept = seen+1, kept+min(have, ever[client-l.run*100])
 	}
 	if seen != len(told) || len(rows) != seen+1 {
 		s.Errorf("the ledger knows %d clients of %d, in %q", seen, len(told), rows)
 	}
-	s.step("all %d acknowledged transactions are in the ledger", total)
+	s.step("of %d acknowledged transactions the ledger has to have %d, and has %d", all, total, kept)
+}
+
+// total is how many transactions all clients saw committed.
+func (l *load) total() (all int) {
+	l.s.Helper()
+	for _, n := range l.acknowledged(time.Now()) {
+		all += n
+	}
+	return all
 }
 
 // amcheck has every table and index of the database looked at.

@@ -32,7 +32,7 @@ const (
 )
 
 // patience bounds a step that nobody waits for without end.
-const patience = 6 * time.Minute
+const patience = 10 * time.Minute
 
 // patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
 const patientBoot = " systemd.default_timeout_start_sec=30min"
@@ -46,9 +46,11 @@ type stage struct {
 	cluster *lab.Cluster
 	client  *lab.Machine
 	image   images.Image
-	address string // the guest's
-	scratch string // a directory that client programs know by the same path
-	runs    int    // of pgbench
+	address string  // the guest's
+	scratch string  // a directory that client programs know by the same path
+	runs    int     // of pgbench
+	backup  *moment // the newest one that a test has made
+	spent   bool    // its cluster is of no use to another test
 	began   time.Time
 	last    time.Time
 }
@@ -93,7 +95,7 @@ func newStage(t *testing.T, o options) *stage {
 	}
 	s := kept
 	kept = nil
-	if s != nil && (s.options != o || o.protectedBoot) {
+	if s != nil && (s.options != o || o.protectedBoot || s.spent) {
 		s.close()
 		s = nil
 	}
@@ -152,11 +154,12 @@ func (s *stage) build() {
 	var err error
 	s.image, err = build(ctx, parts.Cached(""), logf)
 	s.must("the image is there", err)
-	wanted := lab.Options{MemoryMiB: 1024 + o.memory, Firmware: o.uefi, Data: map[string]string{
-		"images/vmlinuz": s.image.Kernel, "images/initrd": s.image.Initrd,
-		// Both copies begin with the image, as an operator would do it who has put it on both hosts.
-		"pollux/guests/" + guestName + "/disk0.raw": s.image.Disk,
-	}}
+	// Both copies begin with the image, as an operator would do it who has put it on both hosts.
+	disk := map[string]string{"pollux/guests/" + guestName + "/disk0.raw": s.image.Disk}
+	wanted := lab.Options{
+		Hosts: []lab.HostOptions{{Name: "a", Data: disk}, {Name: "b", Data: disk}}, MemoryMiB: 1024 + o.memory, Firmware: o.uefi,
+		Data: map[string]string{"images/vmlinuz": s.image.Kernel, "images/initrd": s.image.Initrd},
+	}
 	if o.qemu {
 		maps.Copy(wanted.Data, s.qemuFiles())
 		wanted.Modules = append(wanted.Modules, "vhost_net")
@@ -182,6 +185,9 @@ func (s *stage) build() {
 	s.startGuest()
 	if !o.protectedBoot {
 		s.install()
+		if o.upkeep { // it starts much sooner while it is not mirrored
+			s.databaseUp()
+		}
 		s.must("host b is on again", b.PowerOn(ctx))
 	}
 	s.protected()
@@ -391,10 +397,8 @@ func (s *stage) mirror() {
 func (s *stage) pullPlug() (dead, alive *lab.Host) {
 	s.Helper()
 	dead, alive = s.hosts()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
-	defer cancel()
 	s.must("the plug of "+dead.Name+" is pulled", dead.PowerCut())
-	s.must("the guest runs on "+alive.Name, s.cluster.WaitPrimary(ctx, guestName, alive))
+	s.runsOn(alive)
 	return dead, alive
 }
 

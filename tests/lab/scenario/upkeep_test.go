@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab"
 )
@@ -14,15 +15,15 @@ import (
 // upkeepSettings have a drill's command that PostgreSQL itself must answer, not only the guest's kernel: it asks whether the server speaks TLS.
 // A host that copies disks beside its guest, on its one emulated processor, may be silent for longer than the lab's other hosts.
 var upkeepSettings = map[string]any{"timeouts": map[string]string{
-	"silence": "10s", "stream_heartbeat": "500ms", "raft_heartbeat": "10s", "raft_election": "10s", "raft_lease": "8s", "propose": "30s", "stop": "2m",
+	"silence": "30s", "stream_heartbeat": "500ms", "raft_heartbeat": "10s", "raft_election": "10s", "raft_lease": "8s", "propose": "30s", "stop": "2m",
 }, "drills": map[string]any{"commands": map[string][]string{
 	"postgres": {"/bin/sh", "-c", `printf '\000\000\000\010\004\322\026\057' | nc $POLLUX_ADDRESS 5432 | grep -q '^[SN]'`},
 }}}
 
-// What the manual has an operator do to a guest over the years, while its database serves clients. Each step is a test of its own, which runs
-// also after one that has failed.
+// What the manual has an operator do to a guest over the years, while its database serves clients, and with a host that loses power in the middle.
+// Each step is a test of its own, which runs also after one that has failed.
 func TestUpkeep(t *testing.T) {
-	s := newStage(t, options{upkeep: true})
+	s := newStage(t, options{upkeep: true, memory: 256})
 	for _, step := range upkeep {
 		s.part(t, step.name, step.run)
 	}
@@ -34,7 +35,13 @@ var upkeep = []struct {
 }{
 	{"drill", (*stage).drill},
 	{"grow", (*stage).grow},
+	{"card", (*stage).moveCard},
+	{"backup", (*stage).backUp},
+	{"restore", (*stage).restore},
+	{"snapshot", (*stage).snapshot},
+	{"clone", (*stage).clone},
 	{"suspend", (*stage).suspend},
+	{"site", (*stage).secondSite}, // the last one: the first site stays off
 }
 
 // part runs a subtest of t, from where tests begin.
@@ -47,16 +54,6 @@ func (s *stage) part(t *testing.T, name string, run func(*stage)) {
 		s.databaseUp()
 		run(s)
 	})
-}
-
-// pollux types a command on a host. It has to succeed.
-func (s *stage) pollux(h *lab.Host, words ...string) string {
-	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
-	defer cancel()
-	out, err := s.cluster.Pollux(ctx, h, words...)
-	s.must(fmt.Sprintf("%s# pollux %s\n%s", h.Name, strings.Join(words, " "), strings.TrimSpace(out)), err)
-	return out
 }
 
 // onHost runs a shell script on a host, and inGuest one in the guest. They have to succeed.
@@ -117,47 +114,21 @@ func (s *stage) drillWords(probes ...string) []string {
 	return words
 }
 
+// A drill passes. During the next one the replica has to take over, while its fork runs.
 func (s *stage) drill() {
 	l, before := s.busy(), s.status()
-	primary, _ := s.hosts()
-	s.pollux(primary, s.drillWords("tcp:5432", "command:postgres")...)
+	s.pollux(s.drillWords("tcp:5432", "command:postgres")...)
 	s.stillProtected(before)
-	l.unharmed()
-}
-
-// larger is the order that adds 32 MiB to the guest's disk, and the size that it has then.
-func (s *stage) larger() (words []string, size uint64) {
-	size = s.status().Spec.Disks[0].SizeBytes + 32<<20
-	return []string{"guest", "set", guestName, "--disk-size", fmt.Sprintf("0=%dM", size>>20)}, size
-}
-
-// seesSize waits until Linux knows of a disk's size, and has it write to the end.
-func (s *stage) seesSize(disk string, size uint64) {
-	s.Helper()
-	s.eventually("Linux sees the size of "+disk, func(ctx context.Context) error {
-		_, err := s.ssh(ctx, fmt.Sprintf(`n=$(blockdev --getsize64 %s); echo $n >&2; [ $n = %d ]`, disk, size))
-		return err
-	})
-	s.inGuest(fmt.Sprintf("echo the end | dd of=%s oflag=direct conv=sync,fsync bs=4096 seek=%d status=none", disk, size/4096-1))
-}
-
-// hasEnd reads what seesSize has written, past the guest's cache.
-func (s *stage) hasEnd(disk string, size uint64) {
-	s.Helper()
-	if got := s.inGuest(fmt.Sprintf(`dd if=%s iflag=direct bs=4096 skip=%d status=none | tr -d '\0'`, disk, size/4096-1)); got != "the end" {
-		s.Errorf("%s ends with %q", disk, got)
+	primary, replica := s.hosts()
+	passed := s.status().Drill.Last.ID
+	probing := func(g *console.Guest) bool {
+		return g.Drill.Last.ID != passed && g.Drill.Last.State == drill.Probing && len(g.Drill.Last.AnswerSeconds) > 0
 	}
-}
-
-func (s *stage) grow() {
-	l, before := s.busy(), s.status()
-	primary, _ := s.hosts()
-	words, size := s.larger()
-	s.pollux(primary, words...)
-	s.seesSize("/dev/vda", size)
-	s.stillProtected(before)
-	s.must("the guest is switched over", s.cluster.Switchover(s.Context(), guestName))
-	s.hasEnd("/dev/vda", size)
+	// Nothing listens on the second port, so this drill goes on.
+	if code := s.cutIn(primary, probing, s.drillWords("tcp:5432", "tcp:5433")...); code != exitBrokenOff {
+		s.Errorf("the exit code is %d, not that of a drill that was broken off", code)
+	}
+	s.runsOn(replica)
 	l.unharmed()
 }
 
@@ -168,9 +139,9 @@ const wallClocks = 4 * time.Second
 func (s *stage) suspend() {
 	c := s.startClock()
 	l := s.busy()
-	primary, other := s.hosts()
+	_, other := s.hosts()
 	before := quickest(c.more(10), 10)
-	s.pollux(primary, "guest", "suspend", guestName, "--wait", "10m")
+	s.pollux("guest", "suspend", guestName, "--wait", "10m")
 	suspended := time.Now()
 	s.eventually("both hosts have saved it, and a clock that stood still would show", func(context.Context) error {
 		if g := s.status(); len(g.Processes) > 0 || time.Since(suspended) < 3*wallClocks {
@@ -178,7 +149,7 @@ func (s *stage) suspend() {
 		}
 		return nil
 	})
-	s.pollux(other, "guest", "resume", guestName, "--host", other.Name, "--wait", "10m")
+	s.pollux("guest", "resume", guestName, "--host", other.Name, "--wait", "10m")
 	if now, _ := s.hosts(); now != other {
 		s.Errorf("%s has resumed the guest", now.Name)
 	}

@@ -1,0 +1,207 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/lab"
+)
+
+// backupDir is where each host keeps the backups that are made by hand.
+const backupDir = "/data/backup"
+
+// moment is a copy of the guest's disks that was made under a load.
+type moment struct {
+	load *load
+	host *lab.Host // that has made it
+	// ordered and done are when the command began and ended. ahead is that of the host's clock then.
+	ordered, done time.Time
+	ahead         time.Duration
+}
+
+// copyUnder gives an order that has a host copy the guest's disks. The load goes on afterwards, so that there is something to lose.
+func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
+	s := l.s
+	s.Helper()
+	before := s.status()
+	m := &moment{load: l, host: h, ordered: time.Now()}
+	s.pollux(words...)
+	m.done, m.ahead = time.Now(), s.ahead(h)
+	s.stillProtected(before)
+	l.more(20)
+	return m
+}
+
+// check looks at a guest that has started from the copy. It has all that was acknowledged before the order, and before the time since which Pollux has
+// said that writes are lost, if it has named one.
+func (m *moment) check(named time.Time) {
+	s := m.load.s
+	s.Helper()
+	from := m.ordered
+	if t := named.Add(-m.ahead); t.After(from) {
+		from = t
+	}
+	s.Logf("the copy took %v, and has to have what was acknowledged in the first %v of that", m.done.Sub(m.ordered), from.Sub(m.ordered))
+	s.databaseUp()
+	m.load.checkAsOf(s.Context(), from, m.done)
+}
+
+// copying says that a restore, a clone or a snapshot has written some of its data.
+func copying(g *console.Guest) bool {
+	return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done && !j.Final && j.Percent() >= 5 })
+}
+
+// nothingLeft waits until a host that is back has removed what it was writing.
+func (s *stage) nothingLeft(h *lab.Host) {
+	s.Helper()
+	s.eventually(h.Name+" has nothing left of it", func(ctx context.Context) error {
+		_, err := h.Exec(ctx, "sh", "-c", "cd "+lab.StateDir+" && ! find restores snapshots -type f 2>/dev/null | grep . >&2")
+		return err
+	})
+}
+
+func backupWords(h *lab.Host) []string {
+	return []string{"guest", "backup", guestName, "--to", backupDir, "--host", h.Name}
+}
+
+// The replica's host makes a whole backup. In the middle of the next one it has to take over, and makes that one again while it runs the guest.
+func (s *stage) backUp() {
+	primary, replica := s.hosts()
+	s.onHost(replica, "rm -rf "+backupDir+" && mkdir "+backupDir)
+	l := s.busy()
+	l.copyUnder(replica, backupWords(replica)...)
+	whole := s.onHost(replica, "ls "+backupDir)
+	s.cutIn(primary, func(g *console.Guest) bool {
+		return g.Backups != nil && g.Backups.Running != nil && g.Backups.Running.Bytes > g.Backups.Running.Of/20
+	}, backupWords(replica)...)
+	s.runsOn(replica)
+	if left := s.onHost(replica, "ls "+backupDir); left != whole {
+		s.Errorf("the directory had %q, and has %q", whole, left)
+	}
+	l.more(10)
+	s.backup = l.copyUnder(replica, backupWords(replica)...)
+	l.unharmed()
+	var first, second int
+	sizes := s.onHost(replica, fmt.Sprintf("stat -c %%s %s/%s-disk0.[12].qcow2", backupDir, guestName))
+	if _, err := fmt.Sscan(sizes, &first, &second); err != nil || second > first/4 {
+		s.Errorf("the second backup is no increment: they have %s bytes", strings.Fields(sizes))
+	}
+}
+
+// The host with the guest's newest disks dies while it writes those of a backup, and the guest keeps all that it had. The next restore is not disturbed.
+func (s *stage) restore() {
+	if s.backup == nil { // it runs alone
+		primary, _ := s.hosts()
+		s.onHost(primary, "mkdir -p "+backupDir)
+		l := s.busy()
+		s.backup = l.copyUnder(primary, backupWords(primary)...)
+		l.end()
+	}
+	m := s.backup
+	if primary, _ := s.hosts(); primary != m.host {
+		s.switchOver()
+	}
+	_, other := s.hosts()
+	words := []string{"guest", "restore", guestName, "--from", backupDir, "--host", m.host.Name}
+	l := s.busy()
+	l.end()
+	s.stopGuest()
+	s.cutIn(m.host, copying, append(words, "--yes", "--start")...)
+	s.back(m.host)
+	s.nothingLeft(m.host)
+	s.offForBoot(other)
+	s.startGuest()
+	s.databaseUp()
+	l.check(s.Context())
+	s.goBack(m, words...)
+}
+
+// offForBoot switches a host off: a guest boots several times as fast in the lab while it is not mirrored.
+func (s *stage) offForBoot(h *lab.Host) {
+	s.Helper()
+	s.must(h.Name+" is off while the guest boots", h.PowerOff(s.Context()))
+}
+
+var lostSince = regexp.MustCompile(`all that ` + guestName + ` has written since (.*) UTC is lost`)
+
+// goBack gives the guest the disks of a moment, by a restore or a revert, which has to say before what it gives up.
+func (s *stage) goBack(m *moment, words ...string) {
+	s.Helper()
+	s.stopGuest()
+	said := lostSince.FindStringSubmatch(s.pollux(append(words, "--dry-run")...))
+	if said == nil {
+		s.Fatal("it does not say what is lost")
+	}
+	named, err := time.Parse(time.DateTime, said[1])
+	if err != nil {
+		s.Fatal(err)
+	}
+	for _, h := range s.lab.Hosts() {
+		if h != m.host && h.On() {
+			s.offForBoot(h)
+		}
+	}
+	s.pollux(append(words, "--yes", "--start")...)
+	m.check(named)
+}
+
+// cutInCopy has the replica's host die while it copies the guest's disks for an order, and come back.
+func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
+	s.Helper()
+	_, replica = s.hosts()
+	l := s.busy()
+	s.cutIn(replica, copying, words...)
+	l.unharmed()
+	s.back(replica)
+	s.nothingLeft(replica)
+	s.protected()
+	return replica
+}
+
+// The host that makes a snapshot dies. Then it makes one, and the guest goes back to that.
+func (s *stage) snapshot() {
+	name := "before-" + strconv.Itoa(s.runs)
+	words := []string{"guest", "snapshot", "create", guestName, name, "--keep", "7d"}
+	replica := s.cutInCopy(words...)
+	if all := s.status().Snapshots; len(all) > 0 {
+		s.Errorf("half a snapshot is listed: %+v", all)
+	}
+	l := s.busy()
+	m := l.copyUnder(replica, words...)
+	l.end()
+	s.goBack(m, "guest", "snapshot", "revert", guestName, name)
+	s.pollux("guest", "snapshot", "delete", guestName, name, "--yes")
+}
+
+// The host that makes a clone dies. Then it makes one, which serves the database of its moment beside the original, under an address of its own.
+func (s *stage) clone() {
+	const clone = "copy"
+	_, replica := s.hosts()
+	words := []string{"guest", "clone", guestName, clone, "--hosts", replica.Name}
+	s.cutInCopy(words...)
+	if g, err := s.cluster.Status(s.Context(), clone); err == nil {
+		s.Fatalf("half a clone is a guest: %+v", g)
+	}
+	l := s.busy()
+	m := l.copyUnder(replica, words...)
+	l.unharmed()
+	defer s.pollux("guest", "delete", clone, "--yes")
+	s.pollux("guest", "start", clone, "--wait", "10m")
+	defer s.pollux("guest", "stop", clone, "--force", "--yes", "--wait", "10m")
+	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	defer cancel()
+	ip, err := s.cluster.Address(ctx, clone)
+	s.must("the clone has its address", err)
+	original := s.address
+	defer func() { s.address = original }()
+	if s.address = ip.String(); s.address == original {
+		s.Fatal("the clone has the original's address")
+	}
+	m.check(time.Time{})
+}

@@ -1,0 +1,61 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/tests/lab"
+)
+
+// seesSize waits until Linux knows of a disk's size, and has it write to the end.
+func (s *stage) seesSize(disk string, size uint64) {
+	s.Helper()
+	s.eventually("Linux sees the size of "+disk, func(ctx context.Context) error {
+		_, err := s.ssh(ctx, fmt.Sprintf(`n=$(blockdev --getsize64 %s); echo $n >&2; [ "$n" = %d ]`, disk, size))
+		return err
+	})
+	s.inGuest(fmt.Sprintf("echo the end | dd of=%s oflag=direct conv=sync,fsync bs=4096 seek=%d status=none", disk, size/4096-1))
+}
+
+// hasEnd reads what seesSize has written, past the guest's cache.
+func (s *stage) hasEnd(disk string, size uint64) {
+	s.Helper()
+	if got := s.inGuest(fmt.Sprintf(`dd if=%s iflag=direct bs=4096 skip=%d status=none | tr -d '\0'`, disk, size/4096-1)); got != "the end" {
+		s.Errorf("%s ends with %q", disk, got)
+	}
+}
+
+// changeDisk gives an order after which a disk has a size. The guest learns of it from the host that takes over, and finds what it writes there on
+// the host that has died, too.
+func (s *stage) changeDisk(disk string, size uint64, options ...string) {
+	l := s.busy()
+	dead, _ := s.cutInChange(append([]string{"guest", "set", guestName}, options...)...)
+	s.seesSize(disk, size)
+	s.back(dead)
+	s.switchOver()
+	s.hasEnd(disk, size)
+	l.unharmed()
+}
+
+func (s *stage) grow() {
+	size := s.status().Spec.Disks[0].SizeBytes + 32<<20
+	s.changeDisk("/dev/vda", size, "--disk-size", fmt.Sprintf("0=%dM", size>>20))
+}
+
+// The card moves to a bridge that has only the host on it, where the host that takes over has to put it. Then it moves back.
+func (s *stage) moveCard() {
+	asker := lab.LAN.Address(17).String() // nobody has it
+	for _, h := range s.lab.Hosts() {
+		s.onHost(h, "ip link show dmz >/dev/null 2>&1 || { ip link add dmz type bridge && ip addr add "+asker+"/32 dev dmz && ip link set dmz up; }")
+	}
+	l := s.busy()
+	_, alive := s.cutInChange("guest", "set", guestName, "--bridge", "0=dmz")
+	func() {
+		defer s.pollux("guest", "set", guestName, "--bridge", "0=lan") // also for the next test
+		s.onHost(alive, fmt.Sprintf("arping -f -w %.0f -I dmz -s %s %s", patience.Seconds(), asker, s.address))
+		if _, err := s.run(s.Context(), nil, "ping", "-c", "1", "-w", "5", s.address); err == nil {
+			s.Error("the guest still answers on its old network")
+		}
+	}()
+	l.unharmed()
+}

@@ -1,0 +1,194 @@
+package scenario
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/trial/emulated/emulator"
+)
+
+// Exit codes of pollux.
+const (
+	exitNoMajority = 4
+	exitBrokenOff  = 13
+)
+
+// copyPatience bounds an order that goes through the guest's disk, once or several times.
+const copyPatience = 3 * patience
+
+// exitCode is that of a command on the witness or on a host; -1: it has none.
+func exitCode(err error) int {
+	var here *exec.ExitError
+	var there *emulator.ExitError
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &here):
+		return here.ExitCode()
+	case errors.As(err, &there):
+		return there.Code
+	}
+	return -1
+}
+
+// tooBusy says that an order was not taken because a host had no time to answer, as happens to emulated ones. Nothing has changed then.
+func tooBusy(err error) bool {
+	return exitCode(err) == exitNoMajority || err != nil && strings.Contains(err.Error(), "whether it can give the guest that")
+}
+
+// order types a command on the witness, and again for as long as the hosts are too busy to take it.
+func (s *stage) order(ctx context.Context, words ...string) (string, error) {
+	for {
+		out, err := s.cluster.OnWitness(ctx, words...)
+		if !tooBusy(err) || ctx.Err() != nil {
+			return out, err
+		}
+		s.Logf("once more: %v", err)
+	}
+}
+
+// pollux gives an order that has to succeed.
+func (s *stage) pollux(words ...string) string {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	defer cancel()
+	out, err := s.order(ctx, words...)
+	s.must(fmt.Sprintf("# pollux %s\n%s", strings.Join(words, " "), strings.TrimSpace(out)), err)
+	return out
+}
+
+// decode reads what a command has printed with -o json.
+func decode[T any](s *stage, out string) (v T) {
+	s.Helper()
+	if err := json.Unmarshal([]byte(out), &v); err != nil {
+		s.Fatalf("%v in %q", err, out)
+	}
+	return v
+}
+
+// cutIn gives an order, and pulls a host's plug once the guest's status shows it under way. It returns the command's exit code, which is not 0.
+func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words ...string) int {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	defer cancel()
+	running, ended := context.WithCancel(ctx)
+	var out string
+	var err error
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		defer ended()
+		out, err = s.order(ctx, words...)
+	}()
+	g, missed := s.cluster.Wait(running, guestName, "is in the middle of it", underWay)
+	if missed == nil {
+		if err := dying.PowerCut(); err != nil {
+			s.Error(err)
+		}
+		s.step("the plug of %s is pulled; the primary was %s, %s", dying.Name, g.Primary, progress(g))
+	}
+	<-over
+	s.step("# pollux %s\n%s%v", strings.Join(words, " "), out, err)
+	if missed != nil || err == nil {
+		s.Fatal("the middle was missed: the command has ended before the plug was pulled")
+	}
+	if exitCode(err) < 0 {
+		s.Fatal("the command has not ended by itself")
+	}
+	return exitCode(err)
+}
+
+// progress says how far the guest's orders are.
+func progress(g *console.Guest) string {
+	for _, j := range g.DiskJobs {
+		if !j.Done {
+			return fmt.Sprintf("the %s on %s at %d %% of %q", j.Kind, j.Host, j.Percent(), j.Step)
+		}
+	}
+	if g.Backups != nil && g.Backups.Running != nil {
+		r := g.Backups.Running
+		return fmt.Sprintf("the backup on %s at %d of %d MiB", r.Host, r.Bytes>>20, r.Of>>20)
+	}
+	if g.Drill != nil && g.Drill.Last != nil && !g.Drill.Last.Over() {
+		return fmt.Sprintf("the drill on %s %s", g.Drill.Last.Host, g.Drill.Last.State)
+	}
+	return "the guest " + g.State
+}
+
+// cutInChange gives an order for other hardware, and pulls the primary's plug when the cluster has decided for it. Such an order takes moments. To hold
+// it in the middle, the cable between primary and replica carries nothing meanwhile: the replica goes on from a checkpoint that is older than the change.
+func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	defer cancel()
+	for {
+		s.protected()
+		before := s.status()
+		dead, alive = s.hosts()
+		s.must("no checkpoint reaches "+alive.Name, dead.Cut(lab.Replication))
+		out, err := s.cluster.OnWitness(ctx, append(words, "-o", "json")...)
+		if err == nil {
+			err = dead.PowerCut()
+		}
+		if err = errors.Join(err, dead.Mend(lab.Replication)); tooBusy(err) && ctx.Err() == nil {
+			s.Logf("once more: %v", err)
+			continue
+		}
+		s.must(fmt.Sprintf("# pollux %s\nis decided, and the plug of the primary %s is pulled", strings.Join(words, " "), dead.Name), err)
+		if g := decode[console.Guest](s, out); g.Term != before.Term {
+			s.Fatalf("the middle was missed: the guest was %s in term %d by then", g.State, g.Term)
+		}
+		s.runsOn(alive)
+		return dead, alive
+	}
+}
+
+// runsOn waits until a host has taken the guest over.
+func (s *stage) runsOn(h *lab.Host) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	defer cancel()
+	s.must("the guest runs on "+h.Name, s.cluster.WaitPrimary(ctx, guestName, h))
+}
+
+// back switches a host on that has lost power.
+func (s *stage) back(h *lab.Host) {
+	s.Helper()
+	s.must(h.Name+" is on again", h.PowerOn(s.Context()))
+}
+
+// switchOver has the guest go on where its replica is.
+func (s *stage) switchOver() {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	defer cancel()
+	s.must("the guest is switched over", s.cluster.Switchover(ctx, guestName))
+}
+
+// ahead is by how much a host's clock is ahead of this machine's at most.
+func (s *stage) ahead(h *lab.Host) time.Duration {
+	s.Helper()
+	var least time.Duration
+	for try := range 10 { // it tells whole seconds
+		asked := time.Now()
+		out, err := h.Exec(s.Context(), "date", "+%s")
+		var seconds int64
+		if err == nil {
+			_, err = fmt.Sscan(out, &seconds)
+		}
+		if err != nil {
+			s.Fatalf("ask %s for the time: %v", h.Name, err)
+		}
+		if most := time.Unix(seconds+1, 0).Sub(asked); try == 0 || most < least {
+			least = most
+		}
+	}
+	return least
+}
