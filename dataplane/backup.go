@@ -169,6 +169,8 @@ func (p *process) backUp(o link.Order, f *os.File) {
 	})
 }
 
+var _ store.Dated = (*link.BackupDisk)(nil)
+
 // targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
 func targets(o link.Order, files []*os.File) (to []store.Target, note func() string) {
 	to = make([]store.Target, len(files))

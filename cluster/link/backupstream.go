@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 )
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
@@ -23,7 +24,7 @@ const (
 	StreamSize  StreamKind = iota + 1 // Bytes is its size; comes first
 	StreamData                        // the data from Offset on
 	StreamZeros                       // Bytes from Offset on are zeros
-	StreamEnd                         // that was all. The answer comes when it is durable
+	StreamEnd                         // that was all, as of the time Offset (Unix, in seconds; 0: unknown). The answer comes when it is durable
 	StreamNear                        // all disks have been told once, and the process waits for an answer. Only after an order with Near
 )
 
@@ -54,6 +55,8 @@ type BackupDisk struct {
 	Number int
 	// Note is what the daemon says of the whole backup, once the last disk has ended.
 	Note string
+
+	asOf int64
 }
 
 func (d *BackupDisk) send(kind StreamKind, off, bytes int64, data []byte) error {
@@ -93,9 +96,12 @@ func (d *BackupDisk) Data(data []byte, off int64, _ bool) error {
 // Zeros says that the disk has nothing but zeros somewhere.
 func (d *BackupDisk) Zeros(off, bytes int64) error { return d.send(StreamZeros, off, bytes, nil) }
 
+// AsOf says since when the guest's writes may be missing in the backup.
+func (d *BackupDisk) AsOf(t time.Time) { d.asOf = t.Unix() }
+
 // Sync ends the disk, and waits until the daemon has made it durable.
 func (d *BackupDisk) Sync() (err error) {
-	if err = d.send(StreamEnd, 0, 0, nil); err == nil {
+	if err = d.send(StreamEnd, d.asOf, 0, nil); err == nil {
 		d.Note, err = d.answer()
 	}
 	return err

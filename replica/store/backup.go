@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
@@ -77,7 +78,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int
 		return err
 	}
 	var rounds rounds
-	for todo := s.gate.take(); ; {
+	for todo := b.changed(); ; {
 		var late error
 		if len(todo)*chunkBytes <= backupLast/2 {
 			more, err := b.last(todo)
@@ -95,14 +96,20 @@ func (s *Store) Backup(ctx context.Context, to []Target, tell func(done, all int
 				return err
 			}
 		}
-		todo = s.gate.take()
+		todo = b.changed()
 		if err := rounds.end(before, len(todo), late); err != nil {
 			return err
 		}
 	}
+	if err := ctx.Err(); err != nil { // changed may not have waited
+		return fmt.Errorf("end the backup: %w", err)
+	}
 	for _, f := range to {
 		if f == nil {
 			continue
+		}
+		if d, dated := f.(Dated); dated {
+			d.AsOf(b.asOf)
 		}
 		if err := f.Sync(); err != nil {
 			return fmt.Errorf("make the backup durable: %w", err)
@@ -135,6 +142,7 @@ type backup struct {
 	ctx   context.Context
 	rest  *courtesy.Worker
 	buf   []byte
+	asOf  time.Time // see Dated
 }
 
 func (s *Store) newBackup(ctx context.Context, to []Target, sizes []int64) *backup {
@@ -198,6 +206,27 @@ func (b *backup) near() error {
 		}
 	}
 	return nil
+}
+
+// Dated is a Target that keeps the time of the backup. It is told before Sync.
+type Dated interface {
+	// AsOf says that the backup has all that was written or committed before a time. People are told that they lose only what came later.
+	AsOf(time.Time)
+}
+
+// changed is what has been written since it was last asked. A replica's disks lag behind the epochs that it has acknowledged, so it waits for these.
+func (b *backup) changed() []chunk {
+	b.asOf = time.Now()
+	applied := make(chan struct{})
+	go func() {
+		defer close(applied)
+		_ = b.s.w.do(func() error { return nil }) // disks that have failed are worth a last backup
+	}()
+	select {
+	case <-applied:
+	case <-b.ctx.Done(): // the epochs may wait for room
+	}
+	return b.s.gate.take()
 }
 
 // again copies a chunk that has changed since it was copied.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 )
@@ -37,6 +38,9 @@ func Receive(set *Set, conn *os.File) error {
 			}
 			err = r.Answer("", nil)
 		case link.StreamEnd:
+			if h.Offset > 0 { // a process of an earlier version does not say
+				set.date(time.Unix(h.Offset, 0))
+			}
 			if set.Past != nil {
 				set.Past()
 			}

@@ -22,9 +22,10 @@ var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suf
 type Set struct {
 	dir    *os.Root
 	number int
-	disks  []*disk // nil: that one is left out
-	left   int     // so many are not whole yet
-	about  string  // Describe
+	disks  []*disk   // nil: that one is left out
+	left   int       // so many are not whole yet
+	about  string    // Describe
+	asOf   time.Time // the time in all of its images; zero: none has ended yet
 	// Near is called when the moment of the backup is near (link.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
 	Near, Past func()
 }
@@ -205,6 +206,13 @@ func (s *Set) Zero(number int, off, bytes int64) error {
 	return d.wrap(d.writer.Zero(off, bytes))
 }
 
+// date gives the backup the earliest time that it hears of. Making an image durable can take minutes, in which the guest writes on.
+func (s *Set) date(t time.Time) {
+	if s.asOf.IsZero() || t.Before(s.asOf) {
+		s.asOf = t
+	}
+}
+
 // Finish makes the image of a disk durable. With the last one all get their names, and note says what they are.
 func (s *Set) Finish(number int) (note string, err error) {
 	d, err := s.disk(number, 0, 0)
@@ -217,7 +225,8 @@ func (s *Set) Finish(number int) (note string, err error) {
 			disks++
 		}
 	}
-	if err := d.wrap(d.writer.finish(time.Now(), disks)); err != nil {
+	s.date(time.Now())
+	if err := d.wrap(d.writer.finish(s.asOf, disks)); err != nil {
 		return "", err
 	}
 	info, err := d.file.Stat()
