@@ -48,7 +48,7 @@ type Cluster struct {
 // Cluster founds a cluster on all hosts, as an operator would, and switches on those that are off. From then on a
 // host's daemon starts with the host.
 func (l *Lab) Cluster(ctx context.Context) (*Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.Long(5*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, l.Long(10*time.Minute))
 	defer cancel()
 	c := &Cluster{lab: l, daemons: make(map[string]*emulator.Process)}
 	l.mu.Lock()
@@ -134,7 +134,8 @@ func (c *Cluster) boot(ctx context.Context, h *Host) error {
 	return errors.Join(c.configure(ctx, h), c.startDaemon(ctx, h))
 }
 
-// until asks again and again until done; the last error is told where ctx ends first.
+// until asks again and again until done; the last error is told where ctx ends first. It asks less often as time goes by, since the answers take
+// the time of hosts that have too little.
 func until(ctx context.Context, what string, every time.Duration, ask func() (bool, error)) error {
 	began := time.Now()
 	for {
@@ -143,7 +144,7 @@ func until(ctx context.Context, what string, every time.Duration, ask func() (bo
 			return nil
 		}
 		select {
-		case <-time.After(every):
+		case <-time.After(max(every, min(time.Since(began)/10, 3*time.Second))):
 		case <-ctx.Done():
 			return fmt.Errorf("waited %.0f s in vain until: %s: %w (last: %w)", time.Since(began).Seconds(), what, ctx.Err(), err)
 		}

@@ -137,6 +137,9 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		Disks:    []emulator.Disk{{File: h.disk(), Format: h.make.DiskFormat(), Serial: "data"}},
 		Switches: h.lab.switches,
 	}
+	if h.lab.options.Counted {
+		spec.Counted, spec.Shift = true, 2
+	}
 	setup := control.Setup{Name: h.Name, Port: h.make.Port(), Disks: []control.Disk{{Serial: "data", Mount: "/data"}}}
 	for _, n := range Networks {
 		c := control.Card{MAC: h.mac(n), Name: string(n) + "0", Address: n.prefix(h.Number)}

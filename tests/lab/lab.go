@@ -44,6 +44,9 @@ type Options struct {
 	Firmware bool
 	// Bare hosts have no Pollux, and Debian's dpkg to install it with. What is written to their root outlives power cuts.
 	Bare bool
+	// Counted hosts have a clock that counts instructions while they work, at about the rate of an emulator with a core of its own. With less than
+	// that they get slower, and their clocks fall behind. Other hosts do nothing but timer interrupts then.
+	Counted bool
 	// Settings are further keys of the hosts' pollux.toml.
 	Settings map[string]any
 	// Kernel of the hosts: parts.Ordinary or parts.Cloud, their emulator's where it is empty.

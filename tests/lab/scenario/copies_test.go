@@ -20,9 +20,9 @@ const backupDir = "/data/backup"
 type moment struct {
 	load *load
 	host *lab.Host // that has made it
-	// ordered and done are when the command began and ended. ahead is that of the host's clock then.
+	// ordered and done are when the command began and ended. clock is the host's meanwhile.
 	ordered, done time.Time
-	ahead         time.Duration
+	clock         timetable
 }
 
 // copyUnder gives an order that has a host copy the guest's disks. The load goes on afterwards, so that there is something to lose.
@@ -31,8 +31,9 @@ func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
 	s.Helper()
 	before := s.status()
 	m := &moment{load: l, host: h, ordered: time.Now()}
+	clock := s.watchClock(h)
 	s.pollux(words...)
-	m.done, m.ahead = time.Now(), s.ahead(h)
+	m.done, m.clock = time.Now(), clock()
 	s.stillProtected(before)
 	l.more(20)
 	return m
@@ -44,7 +45,7 @@ func (m *moment) check(named time.Time) {
 	s := m.load.s
 	s.Helper()
 	from := m.ordered
-	if t := named.Add(-m.ahead); t.After(from) {
+	if t := m.clock.before(named); t.After(from) {
 		from = t
 	}
 	s.Logf("the copy took %v, and has to have what was acknowledged in the first %v of that", m.done.Sub(m.ordered), from.Sub(m.ordered))
@@ -77,12 +78,17 @@ func (s *stage) backUp() {
 	l := s.busy()
 	l.copyUnder(replica, backupWords(replica)...)
 	whole := s.onHost(replica, "ls "+backupDir)
-	s.cutIn(primary, func(g *console.Guest) bool {
-		return g.Backups != nil && g.Backups.Running != nil && g.Backups.Running.Bytes > g.Backups.Running.Of/20
+	code := s.cutIn(primary, func(g *console.Guest) bool {
+		if g.Backups == nil || g.Backups.Running == nil {
+			return false
+		}
+		r := g.Backups.Running
+		return r.Bytes > r.Of/20 && r.Bytes < r.Of
 	}, backupWords(replica)...)
 	s.runsOn(replica)
-	if left := s.onHost(replica, "ls "+backupDir); left != whole {
-		s.Errorf("the directory had %q, and has %q", whole, left)
+	// It may have come to its end before the replica has noticed the loss.
+	if left := s.onHost(replica, "ls "+backupDir); (left == whole) == (code == 0) || strings.Contains(left, "partial") {
+		s.Errorf("the exit code is %d; the directory had %q, and has %q", code, whole, left)
 	}
 	l.more(10)
 	s.backup = l.copyUnder(replica, backupWords(replica)...)
@@ -112,7 +118,9 @@ func (s *stage) restore() {
 	l := s.busy()
 	l.end()
 	s.stopGuest()
-	s.cutIn(m.host, copying, append(words, "--yes", "--start")...)
+	if s.cutIn(m.host, copying, append(words, "--yes", "--start")...) == 0 {
+		s.Fatal("it counts as done")
+	}
 	s.back(m.host)
 	s.nothingLeft(m.host)
 	s.offForBoot(other)
@@ -156,7 +164,9 @@ func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
 	s.Helper()
 	_, replica = s.hosts()
 	l := s.busy()
-	s.cutIn(replica, copying, words...)
+	if s.cutIn(replica, copying, words...) == 0 {
+		s.Fatal("it counts as done")
+	}
 	l.unharmed()
 	s.back(replica)
 	s.nothingLeft(replica)

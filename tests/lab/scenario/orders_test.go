@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,8 +42,10 @@ func exitCode(err error) int {
 
 // tooBusy says that an order was not taken because a host had no time to answer, as happens to emulated ones. Nothing has changed then.
 func tooBusy(err error) bool {
-	return exitCode(err) == exitNoMajority || err != nil && strings.Contains(err.Error(), "whether it can give the guest that")
+	return exitCode(err) == exitNoMajority || err != nil && unanswered.MatchString(err.Error())
 }
+
+var unanswered = regexp.MustCompile(`whether it can give the guest that`)
 
 // order types a command on the witness, and again for as long as the hosts are too busy to take it.
 func (s *stage) order(ctx context.Context, words ...string) (string, error) {
@@ -73,7 +77,7 @@ func decode[T any](s *stage, out string) (v T) {
 	return v
 }
 
-// cutIn gives an order, and pulls a host's plug once the guest's status shows it under way. It returns the command's exit code, which is not 0.
+// cutIn gives an order, and pulls a host's plug once the guest's status shows it under way. It returns the command's exit code.
 func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words ...string) int {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
@@ -96,7 +100,7 @@ func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words
 	}
 	<-over
 	s.step("# pollux %s\n%s%v", strings.Join(words, " "), out, err)
-	if missed != nil || err == nil {
+	if missed != nil {
 		s.Fatal("the middle was missed: the command has ended before the plug was pulled")
 	}
 	if exitCode(err) < 0 {
@@ -172,23 +176,37 @@ func (s *stage) switchOver() {
 	s.must("the guest is switched over", s.cluster.Switchover(ctx, guestName))
 }
 
-// ahead is by how much a host's clock is ahead of this machine's at most.
-func (s *stage) ahead(h *lab.Host) time.Duration {
-	s.Helper()
-	var least time.Duration
-	for try := range 10 { // it tells whole seconds
-		asked := time.Now()
-		out, err := h.Exec(s.Context(), "date", "+%s")
-		var seconds int64
-		if err == nil {
-			_, err = fmt.Sscan(out, &seconds)
+// timetable ties a host's clock to this machine's. One that counts instructions falls behind while the host works.
+type timetable []struct{ asked, notYet time.Time }
+
+// watchClock reads a host's clock again and again, until the function that it returns is called.
+func (s *stage) watchClock(h *lab.Host) (end func() timetable) {
+	ctx, cancel := context.WithCancel(s.Context())
+	done := make(chan timetable, 1)
+	go func() {
+		var t timetable
+		for ctx.Err() == nil {
+			asked := time.Now()
+			out, err := h.Exec(ctx, "date", "+%s")
+			if seconds, bad := strconv.ParseInt(strings.TrimSpace(out), 10, 64); err == nil && bad == nil {
+				t = append(t, struct{ asked, notYet time.Time }{asked, time.Unix(seconds+1, 0)})
+			}
+			select {
+			case <-time.After(3 * time.Second):
+			case <-ctx.Done():
+			}
 		}
-		if err != nil {
-			s.Fatalf("ask %s for the time: %v", h.Name, err)
-		}
-		if most := time.Unix(seconds+1, 0).Sub(asked); try == 0 || most < least {
-			least = most
+		done <- t
+	}()
+	return func() timetable { cancel(); return <-done }
+}
+
+// before is the last moment of this machine of which it is known that the host's clock had not reached a time; zero: there is none.
+func (t timetable) before(there time.Time) (here time.Time) {
+	for _, r := range t {
+		if !r.notYet.After(there) {
+			here = r.asked
 		}
 	}
-	return least
+	return here
 }

@@ -37,7 +37,7 @@ func (s *stage) secondSite() {
 	kept := s.busy()
 	m := kept.copyUnder(replica, "backup", "plan", "run", guestName)
 	kept.end()
-	s.copyIs("a whole copy has arrived", func(c site.Copy) bool { return !c.Time.IsZero() && !c.Sending })
+	whole := s.copyIs("a whole copy has arrived", func(c site.Copy) bool { return !c.Time.IsZero() && !c.Sending })
 
 	s.pollux("site", "send", "south", "--address", api, "--rate", "16K") // the next one is minutes on its way
 	lost := s.busy()
@@ -52,8 +52,8 @@ func (s *stage) secondSite() {
 		s.Fatalf("it would take over %+v", said)
 	}
 	named := said.Guests[0].Time
-	if named.Add(-m.ahead).After(m.done) {
-		s.Fatalf("the middle was missed: writes are lost since %v, which is after the first copy", named)
+	if !named.Equal(whole.Time) {
+		s.Fatalf("writes are lost since %v, and the first site has said that its whole copy is of %v", named, whole.Time)
 	}
 	s.onHost(south, takeover+" --yes --no-wait")
 	s.cutInTakeover(south)

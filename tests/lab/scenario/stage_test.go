@@ -37,6 +37,9 @@ const patience = 10 * time.Minute
 // patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
 const patientBoot = " systemd.default_timeout_start_sec=30min"
 
+// quickBoot spares a guest that boots many times some work that costs an emulator dear.
+const quickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
+
 // stage is two lab hosts and a witness with one protected guest, and a client machine with Debian's tools.
 type stage struct {
 	*testing.T
@@ -63,7 +66,7 @@ type options struct {
 	uefi   bool
 	// qemu puts QEMU on the hosts too.
 	qemu bool
-	// upkeep gives the hosts the memory and the settings for a drill.
+	// upkeep gives the hosts the memory and the settings for a drill, and a clock that counts instructions.
 	upkeep bool
 	// protectedBoot has the guest protected while it boots, which takes longer than to boot and protect it then.
 	protectedBoot bool
@@ -165,14 +168,18 @@ func (s *stage) build() {
 		wanted.Modules = append(wanted.Modules, "vhost_net")
 	}
 	if o.upkeep {
-		wanted.MemoryMiB, wanted.DiskMiB, wanted.Settings = 1536+2*o.memory, 8192, upkeepSettings
+		wanted.MemoryMiB, wanted.DiskMiB, wanted.Settings, wanted.Counted = 1536+2*o.memory, 8192, upkeepSettings, true
 	}
 	s.open(wanted)
 	args := []string{"--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--disk", fmt.Sprintf("size=%d", s.image.DiskBytes), "--net", "bridge=lan"}
 	if o.uefi {
 		args = append(args, "--firmware", "uefi")
 	} else {
-		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", s.image.Cmdline+patientBoot)
+		line := s.image.Cmdline + patientBoot
+		if o.upkeep {
+			line += quickBoot
+		}
+		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", line)
 	}
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	b := s.lab.Host("b")
@@ -184,9 +191,10 @@ func (s *stage) build() {
 	}
 	s.startGuest()
 	if !o.protectedBoot {
-		s.install()
 		if o.upkeep { // it starts much sooner while it is not mirrored
 			s.databaseUp()
+		} else {
+			s.install()
 		}
 		s.must("host b is on again", b.PowerOn(ctx))
 	}
@@ -229,7 +237,11 @@ func (s *stage) again() {
 func (s *stage) startGuest() {
 	s.Helper()
 	ctx := s.Context()
-	s.must("the guest is started", s.cluster.Start(ctx, guestName))
+	if s.options.upkeep {
+		s.pollux("guest", "start", guestName, "--wait", "10m")
+	} else {
+		s.must("the guest is started", s.cluster.Start(ctx, guestName))
+	}
 	ip, err := s.cluster.Address(ctx, guestName)
 	s.must("it has its address", err)
 	s.address = ip.String()
@@ -290,7 +302,7 @@ func (s *stage) advancing(what string, ask func(ctx context.Context) (progress s
 	defer cancel()
 	limit := time.AfterFunc(patience, cancel)
 	defer limit.Stop()
-	last := ""
+	last, began := "", time.Now()
 	for {
 		progress, err := ask(ctx)
 		if err == nil {
@@ -302,7 +314,7 @@ func (s *stage) advancing(what string, ask func(ctx context.Context) (progress s
 			limit.Reset(patience)
 		}
 		select {
-		case <-time.After(500 * time.Millisecond):
+		case <-time.After(max(500*time.Millisecond, min(time.Since(began)/10, 3*time.Second))):
 		case <-ctx.Done():
 			s.Fatalf("waited in vain until: %s: %v", what, err)
 		}

@@ -15,7 +15,7 @@ import (
 // upkeepSettings have a drill's command that PostgreSQL itself must answer, not only the guest's kernel: it asks whether the server speaks TLS.
 // A host that copies disks beside its guest, on its one emulated processor, may be silent for longer than the lab's other hosts.
 var upkeepSettings = map[string]any{"timeouts": map[string]string{
-	"silence": "30s", "stream_heartbeat": "500ms", "raft_heartbeat": "10s", "raft_election": "10s", "raft_lease": "8s", "propose": "30s", "stop": "2m",
+	"silence": "30s", "stream_heartbeat": "250ms", "raft_heartbeat": "15s", "raft_election": "15s", "raft_lease": "15s", "propose": "1m", "stop": "10m",
 }, "drills": map[string]any{"commands": map[string][]string{
 	"postgres": {"/bin/sh", "-c", `printf '\000\000\000\010\004\322\026\057' | nc $POLLUX_ADDRESS 5432 | grep -q '^[SN]'`},
 }}}
@@ -40,7 +40,6 @@ var upkeep = []struct {
 	{"restore", (*stage).restore},
 	{"snapshot", (*stage).snapshot},
 	{"clone", (*stage).clone},
-	{"suspend", (*stage).suspend},
 	{"site", (*stage).secondSite}, // the last one: the first site stays off
 }
 
@@ -135,8 +134,10 @@ func (s *stage) drill() {
 // wallClocks is by how much the clocks of two lab hosts may differ: each is set to the second when its host starts, and drifts.
 const wallClocks = 4 * time.Second
 
-// The guest goes on where its replica was, with its connections and the right time.
-func (s *stage) suspend() {
+// A guest that is suspended under load goes on where its replica was, with its connections and the right time. Its hosts' clocks have to be right for that.
+func TestSuspend(t *testing.T) {
+	s := newStage(t, options{})
+	s.databaseUp()
 	c := s.startClock()
 	l := s.busy()
 	_, other := s.hosts()

@@ -36,6 +36,8 @@ type Spec struct {
 	// Counted has the machine's clock count instructions, one a nanosecond, and not the time that emulating them takes: what
 	// is measured in it is as on one slow core, whatever else this machine does. It has one CPU then.
 	Counted bool
+	// Shift has QEMU count 1<<Shift nanoseconds for an instruction.
+	Shift int
 	// Arguments are those of the machine's first program.
 	Arguments []string
 	// Switches is the network namespace in which the cards' taps are; nil: there are none.

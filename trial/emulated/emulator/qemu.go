@@ -136,7 +136,7 @@ func (q QEMU) arguments(s Spec) []string {
 		"-device", "virtio-rng-pci",
 	}
 	if s.Counted {
-		args = append(args, "-accel", "tcg,thread=single", "-icount", "shift=0,sleep=on")
+		args = append(args, "-accel", "tcg,thread=single", "-icount", fmt.Sprintf("shift=%d,sleep=on", s.Shift))
 	} else {
 		args = append(args, "-accel", "tcg,thread=multi")
 	}
