@@ -35,7 +35,7 @@ func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
 	s.pollux(words...)
 	m.done, m.clock = time.Now(), clock()
 	s.stillProtected(before)
-	l.more(20)
+	l.more(2 * clients)
 	return m
 }
 
@@ -90,7 +90,6 @@ func (s *stage) backUp() {
 	if left := s.onHost(replica, "ls "+backupDir); (left == whole) == (code == 0) || strings.Contains(left, "partial") {
 		s.Errorf("the exit code is %d; the directory had %q, and has %q", code, whole, left)
 	}
-	l.more(10)
 	s.backup = l.copyUnder(replica, backupWords(replica)...)
 	l.unharmed()
 	var first, second int
@@ -100,7 +99,8 @@ func (s *stage) backUp() {
 	}
 }
 
-// The host with the guest's newest disks dies while it writes those of a backup, and the guest keeps all that it had. The next restore is not disturbed.
+// The host with the guest's newest disks dies while it writes those of a backup. The guest was suspended, and goes on there with all that it had, its
+// connections too. The next restore is not disturbed.
 func (s *stage) restore() {
 	if s.backup == nil { // it runs alone
 		primary, _ := s.hosts()
@@ -113,27 +113,26 @@ func (s *stage) restore() {
 	if primary, _ := s.hosts(); primary != m.host {
 		s.switchOver()
 	}
-	_, other := s.hosts()
 	words := []string{"guest", "restore", guestName, "--from", backupDir, "--host", m.host.Name}
 	l := s.busy()
-	l.end()
-	s.stopGuest()
+	s.pollux("guest", "suspend", guestName, "--wait", "10m")
+	s.eventually("both hosts have saved it", func(context.Context) error {
+		if g := s.status(); len(g.Processes) > 0 || g.State != "suspended" {
+			return fmt.Errorf("it is %s (%s)", g.State, g.Detail)
+		}
+		return nil
+	})
 	if s.cutIn(m.host, copying, append(words, "--yes", "--start")...) == 0 {
 		s.Fatal("it counts as done")
 	}
 	s.back(m.host)
 	s.nothingLeft(m.host)
-	s.offForBoot(other)
-	s.startGuest()
-	s.databaseUp()
-	l.check(s.Context())
+	s.pollux("guest", "resume", guestName, "--host", m.host.Name, "--wait", "10m")
+	if primary, _ := s.hosts(); primary != m.host {
+		s.Errorf("%s has resumed the guest", primary.Name)
+	}
+	l.unharmed()
 	s.goBack(m, words...)
-}
-
-// offForBoot switches a host off: a guest boots several times as fast in the lab while it is not mirrored.
-func (s *stage) offForBoot(h *lab.Host) {
-	s.Helper()
-	s.must(h.Name+" is off while the guest boots", h.PowerOff(s.Context()))
 }
 
 var lostSince = regexp.MustCompile(`all that ` + guestName + ` has written since (.*) UTC is lost`)
@@ -141,7 +140,7 @@ var lostSince = regexp.MustCompile(`all that ` + guestName + ` has written since
 // goBack gives the guest the disks of a moment, by a restore or a revert, which has to say before what it gives up.
 func (s *stage) goBack(m *moment, words ...string) {
 	s.Helper()
-	s.stopGuest()
+	s.pollux("guest", "stop", guestName, "--force", "--yes", "--wait", "10m")
 	said := lostSince.FindStringSubmatch(s.pollux(append(words, "--dry-run")...))
 	if said == nil {
 		s.Fatal("it does not say what is lost")
@@ -152,7 +151,7 @@ func (s *stage) goBack(m *moment, words ...string) {
 	}
 	for _, h := range s.lab.Hosts() {
 		if h != m.host && h.On() {
-			s.offForBoot(h)
+			s.must(h.Name+" is off: a guest starts several times as fast in the lab while it is not mirrored", h.PowerOff(s.Context()))
 		}
 	}
 	s.pollux(append(words, "--yes", "--start")...)
@@ -174,10 +173,10 @@ func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
 	return replica
 }
 
-// The host that makes a snapshot dies. Then it makes one, and the guest goes back to that.
+// The host that makes a snapshot dies. Then it makes one, with the memory, and the guest goes back to that.
 func (s *stage) snapshot() {
 	name := "before-" + strconv.Itoa(s.runs)
-	words := []string{"guest", "snapshot", "create", guestName, name, "--keep", "7d"}
+	words := []string{"guest", "snapshot", "create", guestName, name, "--keep", "7d", "--memory"}
 	replica := s.cutInCopy(words...)
 	if all := s.status().Snapshots; len(all) > 0 {
 		s.Errorf("half a snapshot is listed: %+v", all)

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/pollux-ha/pollux/tests/lab"
@@ -10,11 +9,8 @@ import (
 // seesSize waits until Linux knows of a disk's size, and has it write to the end.
 func (s *stage) seesSize(disk string, size uint64) {
 	s.Helper()
-	s.eventually("Linux sees the size of "+disk, func(ctx context.Context) error {
-		_, err := s.ssh(ctx, fmt.Sprintf(`n=$(blockdev --getsize64 %s); echo $n >&2; [ "$n" = %d ]`, disk, size))
-		return err
-	})
-	s.inGuest(fmt.Sprintf("echo the end | dd of=%s oflag=direct conv=sync,fsync bs=4096 seek=%d status=none", disk, size/4096-1))
+	s.inGuest(fmt.Sprintf(`until [ "$(blockdev --getsize64 %[1]s)" = %[2]d ]; do sleep 0.2; done
+		echo the end | dd of=%[1]s oflag=direct conv=sync,fsync bs=4096 seek=%[3]d status=none`, disk, size, size/4096-1))
 }
 
 // hasEnd reads what seesSize has written, past the guest's cache.
@@ -40,6 +36,10 @@ func (s *stage) changeDisk(disk string, size uint64, options ...string) {
 func (s *stage) grow() {
 	size := s.status().Spec.Disks[0].SizeBytes + 32<<20
 	s.changeDisk("/dev/vda", size, "--disk-size", fmt.Sprintf("0=%dM", size>>20))
+}
+
+func (s *stage) addDisk() {
+	s.changeDisk(fmt.Sprint("/dev/disk/by-id/virtio-pollux-", len(s.status().Spec.Disks)), 16<<20, "--add-disk", "size=16M")
 }
 
 // The card moves to a bridge that has only the host on it, where the host that takes over has to put it. Then it moves back.

@@ -40,8 +40,12 @@ END;
 // database is how programs reach the guest's. A connection whose server has gone without a word is found out by
 // keepalives; one that stands still for minutes is not.
 func (s *stage) database() string {
-	return fmt.Sprintf("host=%s dbname=%s user=%s password=%s connect_timeout=60 keepalives_idle=20 keepalives_interval=10 keepalives_count=60",
-		s.address, images.Database, images.User, images.Password)
+	plain := ""
+	if s.options.upkeep { // without TLS the comparison of a drill sees the server's answers, and not its random numbers
+		plain = " sslmode=disable"
+	}
+	return fmt.Sprintf("host=%s dbname=%s user=%s password=%s%s connect_timeout=120 keepalives_idle=20 keepalives_interval=10 keepalives_count=60",
+		s.address, images.Database, images.User, images.Password, plain)
 }
 
 // databaseUp waits until the guest's database answers.
@@ -227,9 +231,13 @@ func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 	if total == 0 {
 		s.Fatal("no transaction was acknowledged")
 	}
+	accounts := "pgbench_accounts"
+	if s.options.upkeep { // which asks often, and all of them are a quarter of its guest's memory
+		accounts += " WHERE aid = ANY (ARRAY(SELECT aid FROM pgbench_history))"
+	}
 	rows, err := s.query(ctx, `SELECT 'client', t.client, count(l.seq), coalesce(sum((l.seq <= t.acknowledged)::int), 0), coalesce(max(l.seq), 0)
 			FROM (VALUES `+strings.Join(known, ", ")+`) AS t (client, acknowledged) LEFT JOIN ledger AS l USING (client) GROUP BY t.client;
-		SELECT 'books', (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers),
+		SELECT 'books', (SELECT sum(abalance) FROM `+accounts+`), (SELECT sum(tbalance) FROM pgbench_tellers),
 			(SELECT sum(bbalance) FROM pgbench_branches), (SELECT coalesce(sum(delta), 0) FROM pgbench_history),
 			(SELECT count(*) FROM pgbench_history), (SELECT count(*) FROM ledger)`)
 	if err != nil {

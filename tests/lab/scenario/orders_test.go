@@ -1,11 +1,13 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -137,18 +139,34 @@ func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
 		before := s.status()
 		dead, alive = s.hosts()
 		s.must("no checkpoint reaches "+alive.Name, dead.Cut(lab.Replication))
-		out, err := s.cluster.OnWitness(ctx, append(words, "-o", "json")...)
-		if err == nil {
+		ended := make(chan error, 1)
+		go func() {
+			_, err := s.cluster.OnWitness(ctx, words...)
+			ended <- err
+		}()
+		decided := func(g *console.Guest) bool {
+			return !reflect.DeepEqual(g.Spec, before.Spec) || !g.Assignment.Waiting.IsZero()
+		}
+		g := before
+		for over := false; !over && !decided(g); time.Sleep(50 * time.Millisecond) {
+			over = len(ended) > 0
+			g = s.status()
+		}
+		var err error
+		if decided(g) {
 			err = dead.PowerCut()
+		} else {
+			err = cmp.Or(<-ended, errors.New("nothing has changed"))
 		}
 		if err = errors.Join(err, dead.Mend(lab.Replication)); tooBusy(err) && ctx.Err() == nil {
 			s.Logf("once more: %v", err)
 			continue
 		}
 		s.must(fmt.Sprintf("# pollux %s\nis decided, and the plug of the primary %s is pulled", strings.Join(words, " "), dead.Name), err)
-		if g := decode[console.Guest](s, out); g.Term != before.Term {
+		if g.Term != before.Term {
 			s.Fatalf("the middle was missed: the guest was %s in term %d by then", g.State, g.Term)
 		}
+		s.must("the command ends", <-ended)
 		s.runsOn(alive)
 		return dead, alive
 	}

@@ -191,8 +191,8 @@ func (s *stage) build() {
 	}
 	s.startGuest()
 	if !o.protectedBoot {
-		if o.upkeep { // it starts much sooner while it is not mirrored
-			s.databaseUp()
+		if o.upkeep { // to check a password costs the server more than many transactions
+			s.inGuest(`sed -i '/samenet/s/scram-sha-256/trust/' /etc/postgresql/*/main/pg_hba.conf && pkill -HUP -o -x postgres && sync`)
 		} else {
 			s.install()
 		}
@@ -229,7 +229,9 @@ func (s *stage) again() {
 	if g.Desired == pact.DesiredStopped {
 		s.startGuest()
 	}
-	s.login()
+	if !s.options.upkeep { // its tests begin with a load, and a login takes them as long as that
+		s.login()
+	}
 	s.protected()
 }
 
@@ -245,7 +247,11 @@ func (s *stage) startGuest() {
 	ip, err := s.cluster.Address(ctx, guestName)
 	s.must("it has its address", err)
 	s.address = ip.String()
-	s.login()
+	if s.options.upkeep {
+		s.databaseUp()
+	} else {
+		s.login()
+	}
 }
 
 // makeScratch makes the directory that is shared with client programs, with the key for ssh in it.

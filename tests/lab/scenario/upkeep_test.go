@@ -15,7 +15,7 @@ import (
 // upkeepSettings have a drill's command that PostgreSQL itself must answer, not only the guest's kernel: it asks whether the server speaks TLS.
 // A host that copies disks beside its guest, on its one emulated processor, may be silent for longer than the lab's other hosts.
 var upkeepSettings = map[string]any{"timeouts": map[string]string{
-	"silence": "30s", "stream_heartbeat": "250ms", "raft_heartbeat": "15s", "raft_election": "15s", "raft_lease": "15s", "propose": "1m", "stop": "10m",
+	"silence": "20s", "stream_heartbeat": "100ms", "raft_heartbeat": "15s", "raft_election": "15s", "raft_lease": "15s", "propose": "1m", "stop": "10m",
 }, "drills": map[string]any{"commands": map[string][]string{
 	"postgres": {"/bin/sh", "-c", `printf '\000\000\000\010\004\322\026\057' | nc $POLLUX_ADDRESS 5432 | grep -q '^[SN]'`},
 }}}
@@ -35,6 +35,7 @@ var upkeep = []struct {
 }{
 	{"drill", (*stage).drill},
 	{"grow", (*stage).grow},
+	{"add", (*stage).addDisk},
 	{"card", (*stage).moveCard},
 	{"backup", (*stage).backUp},
 	{"restore", (*stage).restore},
@@ -50,7 +51,6 @@ func (s *stage) part(t *testing.T, name string, run func(*stage)) {
 		part.Cleanup(func() { s.T = t })
 		defer s.explain()
 		s.again()
-		s.databaseUp()
 		run(s)
 	})
 }
@@ -93,20 +93,20 @@ func (s *stage) stillProtected(before *console.Guest) {
 func (s *stage) busy() *load {
 	s.Helper()
 	l := s.startLoad()
-	l.more(10)
+	l.more(clients)
 	return l
 }
 
 // unharmed ends a load that has to go on over the connections that it began with, and to find all that it was told.
 func (l *load) unharmed() {
 	l.s.Helper()
-	l.more(10)
+	l.more(clients)
 	l.end()
 	l.check(l.s.Context())
 }
 
 func (s *stage) drillWords(probes ...string) []string {
-	words := []string{"guest", "drill", guestName, "--address", s.address + "/24", "--timeout", "10m"}
+	words := []string{"guest", "drill", guestName, "--address", s.address + "/24", "--timeout", "6h"} // the witness counts it by its clock, from a time of the host's
 	for _, p := range probes {
 		words = append(words, "--probe", p)
 	}
@@ -116,7 +116,7 @@ func (s *stage) drillWords(probes ...string) []string {
 // A drill passes. During the next one the replica has to take over, while its fork runs.
 func (s *stage) drill() {
 	l, before := s.busy(), s.status()
-	s.pollux(s.drillWords("tcp:5432", "command:postgres")...)
+	s.pollux(append(s.drillWords("tcp:5432", "command:postgres"), "--compare", "2s")...)
 	s.stillProtected(before)
 	primary, replica := s.hosts()
 	passed := s.status().Drill.Last.ID
