@@ -112,9 +112,11 @@ func faultCost(n int) (s samples, err error) {
 		return time.Since(begin), err
 	}
 	for i := range n + 2 {
-		g.machine.RequestPause()
-		if err := <-captured; err != nil {
-			return nil, err
+		for range 2 { // pages that are written in each epoch would not be watched
+			g.machine.RequestPause()
+			if err := <-captured; err != nil {
+				return nil, err
+			}
 		}
 		watched, err := timed()
 		if err != nil {
