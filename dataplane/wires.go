@@ -37,7 +37,7 @@ type wireFault struct {
 
 // linkConn is a connection over one of the links.
 type linkConn struct {
-	*net.TCPConn
+	*socket.Direct
 	all  *wires
 	link int
 	cut  atomic.Bool // for good: what it has swallowed is lost
@@ -48,7 +48,7 @@ func (w *linkConn) Write(b []byte) (int, error) {
 	if w.cut.Load() {
 		return len(b), nil // as a socket whose packets go nowhere; who waits for an answer notices
 	}
-	return w.TCPConn.Write(b)
+	return w.Direct.Write(b)
 }
 
 // Close implements net.Conn.
@@ -65,7 +65,11 @@ func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	if !ok {
 		return nil, fmt.Errorf("a link to the twin is TCP, and not %T", c)
 	}
-	w := &linkConn{TCPConn: tcp, all: ws, link: at}
+	direct, err := socket.NewDirect(tcp)
+	if err != nil {
+		return nil, err
+	}
+	w := &linkConn{Direct: direct, all: ws, link: at}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.open == nil {

@@ -30,10 +30,8 @@ func Do(socket any, do func(fd int) error) error {
 
 // Info says how a TCP connection does; false: it is none, or closed.
 func Info(c net.Conn) (info *unix.TCPInfo, ok bool) {
-	err := Do(c, func(fd int) (err error) {
-		info, err = unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		return err
-	})
+	info = new(unix.TCPInfo)
+	err := Do(c, func(fd int) error { return tcpInfo(fd, info) })
 	return info, err == nil
 }
 

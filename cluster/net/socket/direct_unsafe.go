@@ -1,0 +1,108 @@
+package socket
+
+import (
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Direct is a TCP connection that reads and writes without telling Go's scheduler of a system call. None of these calls waits. But each one that
+// the scheduler hears of in an otherwise idle process wakes its monitor thread, which then polls every 20 µs. For a heartbeat or a small
+// checkpoint that costs as much as the message. Waiting, deadlines and Close are those of net.TCPConn.
+type Direct struct {
+	*net.TCPConn
+	raw     syscall.RawConn
+	in, out transfer
+}
+
+// directBytes bounds one call, during which the garbage collector can't stop the caller.
+const directBytes = 64 << 10
+
+// transfer is the call that is under way in one direction. It is used again, so that a call leaves no garbage.
+type transfer struct {
+	sync.Mutex
+	trap uintptr
+	try  func(fd uintptr) bool // attempt
+
+	p     []byte
+	n     uintptr
+	errno unix.Errno
+}
+
+// NewDirect takes a connection over.
+func NewDirect(c *net.TCPConn) (*Direct, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	d := &Direct{TCPConn: c, raw: raw}
+	d.in.trap, d.in.try = unix.SYS_READ, d.in.attempt
+	d.out.trap, d.out.try = unix.SYS_WRITE, d.out.attempt
+	return d, nil
+}
+
+// attempt reports false where the socket has to be waited for.
+func (t *transfer) attempt(fd uintptr) bool {
+	for {
+		t.n, _, t.errno = unix.RawSyscall(t.trap, fd, uintptr(unsafe.Pointer(&t.p[0])), uintptr(min(len(t.p), directBytes)))
+		if t.errno != unix.EINTR {
+			return t.errno != unix.EAGAIN
+		}
+	}
+}
+
+// move transfers a part of p, which is not empty, as soon as the socket is ready. Its errors read as those of package net.
+func (d *Direct) move(op string, t *transfer, whenReady func(func(fd uintptr) bool) error, p []byte) (int, error) {
+	t.p = p
+	err := whenReady(t.try)
+	t.p = nil
+	if failed, ok := err.(*net.OpError); ok { //nolint:errorlint // it comes straight from package net
+		failed.Op = op
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case t.errno != 0:
+		return 0, &net.OpError{Op: op, Net: "tcp", Source: d.LocalAddr(), Addr: d.RemoteAddr(), Err: os.NewSyscallError(op, t.errno)}
+	}
+	return int(t.n), nil
+}
+
+// Read implements net.Conn.
+func (d *Direct) Read(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	d.in.Lock()
+	defer d.in.Unlock()
+	n, err := d.move("read", &d.in, d.raw.Read, p)
+	if n == 0 && err == nil {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+// Write implements net.Conn.
+func (d *Direct) Write(p []byte) (written int, err error) {
+	d.out.Lock()
+	defer d.out.Unlock()
+	for n := 0; written < len(p) && err == nil; written += n {
+		n, err = d.move("write", &d.out, d.raw.Write, p[written:])
+	}
+	return written, err
+}
+
+// tcpInfo is unix.GetsockoptTCPInfo in the manner of Direct: it is asked with each heartbeat.
+func tcpInfo(fd int, info *unix.TCPInfo) error {
+	size := uint32(unix.SizeofTCPInfo)
+	_, _, errno := unix.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, unix.TCP_INFO, uintptr(unsafe.Pointer(info)), uintptr(unsafe.Pointer(&size)), 0)
+	if errno != 0 {
+		return errno
+	}
+	return nil
+}
