@@ -116,13 +116,24 @@ func (l *bitmapLog) read(bitmap []uint64, from, to int, set *memory.PageSet) err
 			return err
 		}
 		first = max(first, from)
-		for i, w := range bitmap[first:min(last, to)] {
-			if w != 0 {
-				set.Add(first+i, w)
-			}
-		}
+		addWords(set, first, bitmap[first:min(last, to)])
 	}
 	return nil
+}
+
+// addWords adds words to a set, from its word first on. Nearly all are zero, so it passes over eight at a time.
+func addWords(set *memory.PageSet, first int, words []uint64) {
+	for len(words) > 0 {
+		w := words[:min(8, len(words))]
+		if len(w) < 8 || w[0]|w[1]|w[2]|w[3]|w[4]|w[5]|w[6]|w[7] != 0 {
+			for i, pages := range w {
+				if pages != 0 {
+					set.Add(first+i, pages)
+				}
+			}
+		}
+		first, words = first+len(w), words[len(w):]
+	}
 }
 
 func (l *bitmapLog) harvest(words int) error { return l.read(l.log, 0, words, l.d.guest) }

@@ -112,6 +112,9 @@ func (p *Pause) Capture(c *Capture) error {
 		return err
 	}
 	t3 := time.Now()
+	if len(c.Pages) == 0 && len(c.Same) > 0 {
+		m.dirty.cool() // the guest has become idle, and its hot pages alone would go on ending epochs
+	}
 	if err := m.dirty.clear(true); err != nil {
 		return err
 	}

@@ -179,10 +179,15 @@ func (d *dirtyLog) forget() error {
 	if _, _, _, err := d.harvest(0); err != nil {
 		return err
 	}
-	d.Lock()
-	d.kvm.hot().forget()
-	d.Unlock()
+	d.cool()
 	return d.clear(false)
+}
+
+// cool has the next clear watch the hot pages too.
+func (d *dirtyLog) cool() {
+	d.Lock()
+	defer d.Unlock()
+	d.kvm.hot().forget()
 }
 
 // start switches the record on. Both mutexes are held, and it is off.

@@ -3,6 +3,7 @@ package vmm
 import (
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -81,5 +82,41 @@ func TestHotPagesAreFew(t *testing.T) {
 	}
 	if h.count != 0 {
 		t.Errorf("%d of %d are left", h.count, before)
+	}
+}
+
+// Hot pages count as written, and what is written ends epochs. That must stop when the guest does.
+func TestAnIdleGuestHasNoHotPages(t *testing.T) {
+	for _, rings := range []int{0, 1} {
+		m, log, _ := newLoggedMachine(t, 4<<20, rings)
+		if err := m.dirty.empty(); err != nil {
+			t.Fatal(err)
+		}
+		c := NewCapture(8)
+		// epoch reports whether anything counts as written after it.
+		epoch := func(writes bool) bool {
+			if writes {
+				log.write(100, false)
+			}
+			c.Known = func(uint32, []byte) bool { return !writes }
+			if err := pauseOf(m).Capture(c); err != nil {
+				t.Fatal(err)
+			}
+			if writes != slices.Contains(c.Pages, 100) {
+				t.Fatalf("%d lists: written: %t, and captured: %v", rings, writes, c.Pages)
+			}
+			n, err := m.DirtyCount()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return n > 0
+		}
+		for range hotAfter {
+			epoch(true)
+		}
+		if busy, idle := epoch(true), epoch(false); !busy || idle {
+			t.Errorf("%d lists: the page is hot while it is written: %t, and afterwards: %t", rings, busy, idle)
+		}
+		epoch(true) // it is watched again
 	}
 }

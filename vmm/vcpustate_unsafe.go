@@ -1,6 +1,7 @@
 package vmm
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"unsafe"
@@ -232,11 +233,17 @@ func (s *vcpuState) append(b []byte) []byte {
 		b = le.AppendUint64(b, e.Value)
 	}
 	n := len(s.xsave)
+	for n >= len(zeros) && bytes.Equal(s.xsave[n-len(zeros):n], zeros[:]) {
+		n -= len(zeros)
+	}
 	for n >= 8 && le.Uint64(s.xsave[n-8:]) == 0 {
 		n -= 8
 	}
 	return codec.AppendBytes(b, s.xsave[:n])
 }
+
+// zeros are skipped at once at the end of an XSAVE area, most of which is unused.
+var zeros [256]byte
 
 // decode reads what append wrote. xsave is the size of this host's XSAVE area.
 func (s *vcpuState) decode(b []byte, xsave int) error {

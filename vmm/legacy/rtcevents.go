@@ -40,12 +40,10 @@ func (r *RTC) happened(after, until time.Time) (flags byte) {
 	if shift := r.period(); shift != 0 && crystal(after)>>shift != crystal(until)>>shift {
 		flags |= rtcPeriodic
 	}
-	if r.stands() {
+	if r.stands() || after.Unix() == until.Unix() { // an alarm, too, comes with a new second
 		return flags
 	}
-	if after.Unix() != until.Unix() {
-		flags |= rtcUpdated
-	}
+	flags |= rtcUpdated
 	if t, ok := r.nextAlarm(after); ok && !t.After(until) {
 		flags |= rtcAlarm
 	}

@@ -79,7 +79,7 @@ func (n *Net) refuses(frame []byte) bool {
 	if protocol == "" {
 		return false
 	}
-	n.refusedLast.Store(&protocol)
+	n.refusedLast.Store(new(protocol)) // a copy, or each frame would allocate one
 	n.refused.Add(1)
 	return true
 }
