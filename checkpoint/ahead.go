@@ -24,17 +24,6 @@ type DiskData struct{ DiskWrite }
 func (*Ahead) kind() frameKind    { return kindAhead }
 func (*DiskData) kind() frameKind { return kindDiskData }
 
-// WriteData is Write without garbage: terabytes pass through here in the process of a guest that runs.
-func (w *Writer) WriteData(m *DiskData) (err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.data, err = appendDiskData(w.data[:0], m); err != nil {
-		return err
-	}
-	w.frame(kindDiskData, w.data)
-	return w.flush()
-}
-
 func (m *DiskData) check() error {
 	switch {
 	case m.Offset < 0 || m.Zeros < 0 || (m.Zeros == 0) == (len(m.Data) == 0):

@@ -68,7 +68,7 @@ type Writer struct {
 	mu       sync.Mutex
 	w        io.Writer
 	buf      []byte
-	data     []byte // of WriteData
+	data     []byte // the last message's payload
 	sequence uint64
 	bytes    uint64
 	sending  time.Duration
@@ -80,14 +80,14 @@ func NewWriter(w io.Writer) *Writer {
 	return &Writer{w: w, buf: make([]byte, 0, flushBytes+frameHeaderSize+4096)}
 }
 
-// Write sends a message and flushes.
+// Write sends a message and flushes. It leaves no garbage: terabytes pass through here in the process of a guest that runs.
 func (w *Writer) Write(m Message) error {
-	payload, err := appendMessage(nil, m)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	payload, err := w.payloadOf(m)
 	if err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.frame(m.kind(), payload)
 	return w.flush()
 }
@@ -99,7 +99,7 @@ func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 		return false
 	}
 	defer w.mu.Unlock()
-	payload, err := appendMessage(nil, m)
+	payload, err := w.payloadOf(m)
 	if err != nil || !takes(len(w.buf)+frameHeaderSize+len(payload)) {
 		return false
 	}
@@ -109,11 +109,23 @@ func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 
 // Add is Write for a message that an epoch follows at once. They leave together.
 func (w *Writer) Add(m Message) error {
-	payload, err := appendMessage(nil, m)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	payload, err := w.payloadOf(m)
 	if err != nil {
 		return err
 	}
-	return w.part(m.kind(), payload)
+	w.frame(m.kind(), payload)
+	return w.err
+}
+
+// payloadOf encodes a message into memory that the next one uses again; w.mu is held.
+func (w *Writer) payloadOf(m Message) ([]byte, error) {
+	payload, err := appendMessage(w.data[:0], m)
+	if err == nil {
+		w.data = payload
+	}
+	return payload, err
 }
 
 // part adds an epoch's part without forcing it out.

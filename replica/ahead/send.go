@@ -189,7 +189,7 @@ func (x *Sender) flush() error {
 	if x.run.Len() == 0 {
 		return nil
 	}
-	if err := x.w.WriteData(&x.run); err != nil {
+	if err := x.w.Write(&x.run); err != nil {
 		return err
 	}
 	sent := int64(len(x.run.Data))
