@@ -12,18 +12,20 @@ import (
 // On a host with one processor, and where the link to the replica is long, an epoch ends when all clients have been answered that ask all the
 // time, or when one of them has stopped and the others have waited for a while.
 func TestEpochsGatherReplies(t *testing.T) {
-	const clients, think = 10, 20 * time.Microsecond
+	const clients, quick = 10, 20 * time.Microsecond
 	for _, test := range []struct {
 		name         string
 		oneProcessor bool
 		stops        bool
+		think        time.Duration // from one reply to the next
 		link         time.Duration // its round trip
 		epochs       uint64        // for the replies to two rounds of requests
 	}{
-		{"one processor", true, false, 0, 2},
-		{"one processor, and a client that stops", true, true, 0, 2},
-		{"several processors", false, false, 0, 3},
-		{"several processors and a long link", false, false, 20 * time.Millisecond, 2},
+		{"one processor", true, false, quick, 0, 2},
+		{"one processor, and a client that stops", true, true, quick, 0, 2},
+		{"one processor, and replies that take longer than an epoch", true, false, 400 * time.Microsecond, 0, 2},
+		{"several processors", false, false, quick, 0, 3},
+		{"several processors and a long link", false, false, quick, 20 * time.Millisecond, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -53,7 +55,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 					again--
 				}
 				for client := range again {
-					time.Sleep(think)
+					time.Sleep(test.think)
 					b.m.guest(func() { b.m.out.Transmit(0, reply(client)) })
 				}
 				b.until("all replies left", func() bool { return len(b.m.left()) == clients+again })

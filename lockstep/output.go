@@ -63,6 +63,7 @@ func (e *Engine) demand(it outbox.Item, now time.Duration) {
 		soon = e.senders.Answer(it.Data, e.core.Captured()+1)
 		if soon == epochs.AtOnce && e.epochs.Gathering() && e.senders.AllAnswered() {
 			e.epochs.Gathered()
+			e.gathering.Stop()
 		}
 	}
 	e.urge(soon, now)
@@ -85,14 +86,16 @@ func callAfter(t **time.Timer, d time.Duration, f func()) {
 }
 
 // gather lets those go on first who get replies now. e.mu is held.
-func (e *Engine) gather() {
-	callAfter(&e.gathering, e.epochs.Gather(), e.gathered)
+func (e *Engine) gather(now time.Duration) {
+	callAfter(&e.gathering, e.epochs.Gather(now), e.gathered)
 }
 
 func (e *Engine) gathered() {
 	e.mu.Lock()
 	defer e.unlock()
-	e.epochs.Gathered()
+	if more := e.epochs.StillGathers(e.cfg.Now()); more > 0 {
+		e.gathering.Reset(more)
+	}
 	e.kick()
 }
 

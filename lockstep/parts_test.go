@@ -2,6 +2,8 @@ package lockstep
 
 import (
 	"bytes"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -26,6 +28,21 @@ func TestRollingSummary(t *testing.T) {
 	}
 	if again := c.stale(); again[phaseAck] == nil {
 		t.Error("never sorted again")
+	}
+}
+
+func TestSummaryIsThatOfSortedSamples(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for n := 1; n <= samples; n++ {
+		s, different := make([]time.Duration, n), 1+random.IntN(2*n)
+		for i := range s {
+			s[i] = time.Duration(random.IntN(different)) * time.Microsecond
+		}
+		sorted := slices.Sorted(slices.Values(s))
+		at := func(q float64) float64 { return float64(sorted[int(q*float64(n-1))].Microseconds()) }
+		if got := summary(s); got.P50 != at(0.5) || got.P90 != at(0.9) || got.P99 != at(0.99) || got.Max != at(1) {
+			t.Fatalf("%+v of %v", got, sorted)
+		}
 	}
 }
 

@@ -52,14 +52,41 @@ func (r *rolling) add(d time.Duration) {
 	r.at = (r.at + 1) % samples
 }
 
-// summary sorts s.
+// summary changes the order of s. It does not sort it: for all phases of a busy guest that would take as long as several checkpoints, with each status.
 func summary(s []time.Duration) link.Summary {
-	slices.Sort(s)
-	at := func(q float64) float64 {
+	from := 0
+	at := func(q float64) float64 { // with ascending q
 		i := int(q * float64(len(s)-1))
+		quickselect(s[from:], i-from)
+		from = i
 		return float64(s[i].Nanoseconds()) / 1e3
 	}
 	return link.Summary{P50: at(0.5), P90: at(0.9), P99: at(0.99), Max: at(1), Samples: len(s)}
+}
+
+// quickselect puts at s[k] what sorting would, with nothing larger before it and nothing smaller behind it.
+func quickselect(s []time.Duration, k int) {
+	for low, high := 0, len(s)-1; low < high; {
+		pivot, i, j := s[k], low, high
+		for i <= j {
+			for s[i] < pivot {
+				i++
+			}
+			for s[j] > pivot {
+				j--
+			}
+			if i <= j {
+				s[i], s[j] = s[j], s[i]
+				i, j = i+1, j-1
+			}
+		}
+		if j < k {
+			low = i
+		}
+		if k < i {
+			high = j
+		}
+	}
 }
 
 // counters count from the Engine's start.
@@ -88,7 +115,7 @@ func (c *counters) sentPages(s checkpoint.Stats) {
 	c.sent.Whole += uint64(s.Raw)
 }
 
-// stale returns the samples of those phases whose summaries are too old. To sort them takes a while, in which nobody should have
+// stale returns the samples of those phases whose summaries are too old. To sum them up takes a while, in which nobody should have
 // to wait for the Engine.
 func (c *counters) stale() (s [phases][]time.Duration) {
 	for i := range c.phase {

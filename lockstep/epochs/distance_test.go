@@ -112,7 +112,7 @@ func (p *pair) pause() {
 	p.after(sent+p.link-at, func() {
 		p.acked = number
 		if p.policy.Gathers() && p.senders.Answered(number) {
-			p.soon(&p.gathering, p.policy.Gather(), p.policy.Gathered)
+			p.soon(&p.gathering, p.policy.Gather(p.now()), func() { p.policy.StillGathers(p.now()) })
 		}
 		p.policy.Acknowledged(p.now()-at, p.now()-sent)
 		for _, r := range replies {

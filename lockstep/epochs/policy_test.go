@@ -53,7 +53,7 @@ func TestPolicy(t *testing.T) {
 			}
 		}
 	}
-	gathers := func(p *Policy) { p.Gather() }
+	gathers := func(p *Policy) { p.Gather(0) }
 	says := func(d Demand) func(*Policy) { return func(p *Policy) { p.Emitted(d, 0) } }
 	ordered := func(o Order) func(*Policy) { return func(p *Policy) { p.Order(o) } }
 	dirtied := func(pages int, f Facts) func(*Policy) {
@@ -208,5 +208,32 @@ func TestPatience(t *testing.T) {
 	p.Captured(Facts{Gated: true}, &Capture{Number: 1})
 	if p.PatienceOver(); p.urgent {
 		t.Error("patience for an epoch that has ended ends the next")
+	}
+}
+
+func TestHowLongRepliesAreGathered(t *testing.T) {
+	const look = time.Millisecond
+	for _, test := range []struct {
+		name         string
+		oneProcessor bool
+		replies      time.Duration // keep coming for so long
+		want         time.Duration
+	}{
+		{"nobody asks again", true, 0, 2 * look},
+		{"the clients stop", true, 4 * look, 5 * look},
+		{"they never do", true, time.Hour, soonMost},
+		{"there are processors to spare", false, time.Hour, look},
+	} {
+		p := New(Limits{OneProcessor: test.oneProcessor}, 0)
+		p.delay = look
+		var now time.Duration
+		for wait := p.Gather(now); wait > 0; wait = p.StillGathers(now) {
+			if now += wait; now <= test.replies {
+				p.Emitted(AtOnce, now)
+			}
+		}
+		if now != test.want || p.Gathering() {
+			t.Errorf("%s: for %v, want %v; still gathering: %t", test.name, now, test.want, p.Gathering())
+		}
 	}
 }

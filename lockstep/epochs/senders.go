@@ -144,12 +144,9 @@ func (s *Senders) place(f *sender) *outcome {
 }
 
 func (s *Senders) flow(from, fromPort, to, toPort []byte) *sender {
-	var h maphash.Hash
-	h.SetSeed(s.seed)
-	for _, p := range [][]byte{from, fromPort, to, toPort} {
-		_, _ = h.Write(p)
-	}
-	sum := h.Sum64()
+	key := make([]byte, 0, 2*(16+2)) // as IPv6 has it
+	key = append(append(append(append(key, from...), fromPort...), to...), toPort...)
+	sum := maphash.Bytes(s.seed, key)
 	f := &s.flows[sum%uint64(len(s.flows))]
 	if f.connection != sum {
 		s.forget(f)
