@@ -126,7 +126,10 @@ func (c *comparison) measure(ctx context.Context) error {
 			return fmt.Errorf("warm up, protected: %w", err)
 		}
 		for _, mode := range slices.Concat(c.modes, []pact.OutputMode{pact.Checkpoints}) {
-			err := c.stage.SetMode(ctx, mode)
+			var err error
+			if len(c.modes) > 0 { // without any, a version that knows no modes can be measured too
+				err = c.stage.SetMode(ctx, mode)
+			}
 			if err == nil {
 				err = c.turn(ctx, mode)
 			}
