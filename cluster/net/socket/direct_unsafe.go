@@ -91,8 +91,10 @@ func (d *Direct) Read(p []byte) (int, error) {
 func (d *Direct) Write(p []byte) (written int, err error) {
 	d.out.Lock()
 	defer d.out.Unlock()
-	for n := 0; written < len(p) && err == nil; written += n {
+	for written < len(p) && err == nil {
+		var n int
 		n, err = d.move("write", &d.out, d.raw.Write, p[written:])
+		written += n
 	}
 	return written, err
 }
