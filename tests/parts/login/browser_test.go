@@ -169,17 +169,15 @@ func TestLoginInABrowser(t *testing.T) {
 	p.sees("The two new passwords differ")
 	p.fill("/account/password", "password", first, "code", p.code(), "new", second, "again", second)
 	p.is("location.pathname === '/account' && document.querySelectorAll('form[action=\"/account/logout\"]').length === 1 && !document.querySelector('[role=alert]:not([hidden])')")
-	q.do("come back to the page", chromedp.Evaluate[chromedp.Void]("document.dispatchEvent(new Event('visibilitychange')), undefined"))
 	q.sees("Log in to Pollux")
 	q.last = p.last
 	q.fill("/login", "name", "ada", "password", second, "code", q.code())
 	q.is(fmt.Sprintf("location.pathname + location.search === %q", here))
 
-	// One ends the session of the other.
+	// One ends the session of the other, whose page leaves by itself. Chromium refuses an order that comes at that moment, so it gets none.
 	p.do("open the account", chromedp.Navigate(s.url+"/account"))
 	p.do("end the other session", chromedp.Click(chromedp.CSS("button[aria-label^='Log out the session']")))
 	p.is("document.querySelectorAll('form[action=\"/account/logout\"]').length === 1")
-	q.do("load the page", chromedp.Reload())
 	q.sees("Log in to Pollux")
 
 	// Whoever guesses has to wait, and is told for how long. Ada's own browser, behind the same address, is not kept out.
