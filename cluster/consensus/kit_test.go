@@ -30,6 +30,7 @@ type network struct {
 	names map[string]string // address -> name
 	cut   map[[2]string]bool
 	conns map[[2]string]map[net.Conn]struct{}
+	dead  string // the machine that has lost its power
 }
 
 func newNetwork() *network {
@@ -67,8 +68,31 @@ func (w *network) dialer(from string) wire.DialFunc {
 			w.conns[l] = map[net.Conn]struct{}{}
 		}
 		w.conns[l][c] = struct{}{}
-		return c, nil
+		return cable{c, w, l}, nil
 	}
+}
+
+// cable is a connection that stays open, and carries nothing more, when a machine at one of its ends loses its power.
+type cable struct {
+	net.Conn
+	net  *network
+	ends [2]string
+}
+
+func (c cable) Write(p []byte) (int, error) {
+	c.net.mu.Lock()
+	dead := c.net.dead
+	c.net.mu.Unlock()
+	if dead != "" && (dead == c.ends[0] || dead == c.ends[1]) {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func (w *network) powerOff(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dead = name
 }
 
 func (w *network) set(a, b string, cut bool) {

@@ -129,51 +129,91 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (pact.Verdi
 	if len(ways) == 0 {
 		return pact.Verdict{}, fmt.Errorf("%w, and knows of nobody else to ask", errNotLeader)
 	}
+	return n.firstVerdict(ctx, ways, s, via)
+}
+
+// firstVerdict tries ways until one brings a verdict, or all have failed.
+//
+// A leader that has lost its power neither answers nor fails. So while a way is open and no other is left, whoever leads by then is asked beside it:
+// a takeover waits for the election, and not for the end of ctx.
+func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, via []string) (pact.Verdict, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
+		way string
 		v   pact.Verdict
 		err error
 	}
-	outcomes := make(chan outcome, len(ways))
-	failed := errNotLeader
-	patience := ctx.Done()
-	for next, open := 0, 0; next < len(ways) || open > 0; {
-		var more <-chan time.Time
-		if next < len(ways) {
-			if open == 0 {
-				way := ways[next]
-				go func() { v, err := n.hand(ctx, way, s, via); outcomes <- outcome{v, err} }()
-				next, open = next+1, open+1
-				continue
+	outcomes, over := make(chan outcome), make(chan struct{})
+	defer close(over)
+	open := make(map[string]bool)
+	try := func(way string) {
+		open[way] = true
+		go func() {
+			o := outcome{way: way}
+			if name, _ := wire.Split(way); name == n.o.Self.Name {
+				o.v, o.err = n.apply(ctx, s)
+			} else {
+				o.v, o.err = n.hand(ctx, way, s, via)
 			}
-			more = time.After(stagger)
+			select {
+			case outcomes <- o:
+			case <-over:
+			}
+		}()
+	}
+	failed := errNotLeader
+	for patience := ctx.Done(); len(ways) > 0 || len(open) > 0; {
+		if len(open) == 0 {
+			try(ways[0])
+			ways = ways[1:]
+		}
+		var next, look <-chan time.Time
+		switch {
+		case len(ways) > 0:
+			next = time.After(stagger)
+		case patience != nil:
+			look = time.After(retry)
 		}
 		select {
 		case o := <-outcomes:
-			open--
+			delete(open, o.way)
 			if o.err == nil || errors.Is(o.err, ErrForbidden) {
 				return o.v, o.err
 			}
 			if !errors.Is(failed, ErrUnknown) {
 				failed = o.err
 			}
-		case <-more:
-			way := ways[next]
-			go func() { v, err := n.hand(ctx, way, s, via); outcomes <- outcome{v, err} }()
-			next, open = next+1, open+1
+		case <-next:
+			try(ways[0])
+			ways = ways[1:]
+		case <-look:
+			leader := n.leaderAt()
+			if name, _ := wire.Split(leader); leader != "" && !open[leader] && !slices.Contains(via, name) {
+				try(leader)
+			}
 		case <-patience:
 			// No further way is tried. Those that are open end with the same context, and each knows best
 			// whether its member may have got the entry.
-			patience, next = nil, len(ways)
+			patience, ways = nil, nil
 		}
 	}
 	return pact.Verdict{}, failed
 }
 
+// leaderAt is the leader in the form of wire.At; "": none is known.
+func (n *Node) leaderAt() string {
+	_, leader := n.raft.LeaderWithID()
+	for _, s := range n.servers() {
+		if s.ID == leader {
+			return string(s.Address)
+		}
+	}
+	return ""
+}
+
 // ways lists the members to try, in the form of wire.At, the leader first.
 func (n *Node) ways(via []string) []string {
-	_, leader := n.raft.LeaderWithID()
 	var ways []string
 	add := func(at string) {
 		name, _ := wire.Split(at)
@@ -182,13 +222,10 @@ func (n *Node) ways(via []string) []string {
 		}
 		ways = append(ways, at)
 	}
-	servers := n.servers()
-	for _, s := range servers {
-		if s.ID == leader {
-			add(string(s.Address))
-		}
+	if leader := n.leaderAt(); leader != "" {
+		add(leader)
 	}
-	for _, s := range servers {
+	for _, s := range n.servers() {
 		if s.Suffrage == raft.Voter {
 			add(string(s.Address))
 		}

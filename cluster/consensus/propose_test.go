@@ -1,0 +1,35 @@
+package consensus
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// A leader without power never answers, and never closes its connections. Both survivors propose, so one of them is its successor and the other is not.
+func TestAProposalGoesOnToTheNextLeader(t *testing.T) {
+	t.Parallel()
+	w, a, b, _ := trio(t)
+	a.must(create("c1"))
+	b.must(create("c1")) // now both have a connection to the leader
+	w.powerOff("w")
+	defer w.isolate("w", true) // which ends what still waits for it
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	signed, err := a.id.Sign(purposePropose, mustEncode(t, entry{Command: &pact.Command{Kind: pact.Start, ID: "s1", Guest: "g", By: pa}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var both sync.WaitGroup
+	for _, m := range []*machine{a, b} {
+		both.Go(func() {
+			// With one hop left, nobody can do it for the other.
+			if v, err := m.node.pass(ctx, signed, []string{"c"}); err != nil || !v.Applied {
+				t.Errorf("through %s it was not applied: %q, %v", m.name, v.Reason, err)
+			}
+		})
+	}
+	both.Wait()
+}
