@@ -88,18 +88,15 @@ func (f *flight) drop() {
 // missing is how many captures there is no memory for, of as many as can be in flight.
 func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.free) }
 
-// provide makes room for all epochs that can be in flight, outside of any pause. Two get room for as many pages as end an epoch. Further ones
-// get a quarter: most guests have one only over a long link, where epochs are small. It grows for a guest that needs more.
+// provide makes room for all epochs that can be in flight, outside of any pause. The first gets room for as many pages as end an epoch, and
+// each further one for half as many: it only has what the guest writes while the others are on their way. It grows for a guest that needs more.
 func (t *twin) provide() {
 	t.e.mu.Lock()
 	missing := t.flight.missing(t.cfg.InFlight)
 	t.e.mu.Unlock()
 	pages := min(t.cfg.DirtyBudget, t.cfg.Machine.RAM().Pages())
 	for n := range missing {
-		if n == 2 {
-			pages /= 4
-		}
-		c := vmm.NewCapture(pages)
+		c := vmm.NewCapture(pages >> n)
 		t.e.mu.Lock()
 		t.flight.giveBack(c)
 		t.e.mu.Unlock()
