@@ -29,7 +29,7 @@ var (
 		compressing,
 		ciphering,
 		{"sending: TCP", []string{"lockstep.(*twin).sendSome&ksys_write"}},
-		{"sending: received frames", []string{"lockstep.(*twin).sendSome&checkpoint.(*Writer).Write", "lockstep.(*Engine).received"}},
+		{"sending: received frames", []string{"lockstep.(*twin).sendSome&checkpoint.(*Writer).Write", "lockstep.(*twin).sendSome;checkpoint.(*Writer).Add", "lockstep.(*Engine).received"}},
 		{"sending: pages", []string{"checkpoint.(*Encoder).dirty"}},
 		{"first copy: reading memory", []string{"lockstep/fill."}},
 		{"sending: state, frames, digest", []string{"lockstep.(*twin).sendSome"}},

@@ -1,6 +1,7 @@
 package socket
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -61,7 +62,7 @@ func (d *Direct) move(op string, t *transfer, whenReady func(func(fd uintptr) bo
 	t.p = p
 	err := whenReady(t.try)
 	t.p = nil
-	if failed, ok := err.(*net.OpError); ok { //nolint:errorlint // it comes straight from package net
+	if failed, ok := errors.AsType[*net.OpError](err); ok {
 		failed.Op = op
 	}
 	switch {
