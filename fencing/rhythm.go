@@ -29,9 +29,6 @@ type Ticker struct {
 
 // NewTicker returns a Ticker of a process, which has any name that is its own. After each tick Next has to be called, and Stop in the end.
 func NewTicker(clock Clock, interval time.Duration, process string) *Ticker {
-	// Asking Boot is a system call, and an idle process does little else. Go's own clock needs none, and keeps the rhythm as well.
-	began, at := time.Now(), clock()
-	clock = func() time.Duration { return at + time.Since(began) }
 	t := time.NewTimer(untilTick(clock, interval, process))
 	return &Ticker{C: t.C, timer: t, clock: clock, interval: interval, process: process}
 }
