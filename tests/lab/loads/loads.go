@@ -58,6 +58,7 @@ type Result struct {
 type Options struct {
 	Only         *regexp.Regexp // nil: all cases
 	Transactions int
+	Scale        int // 0: the database that the guest has
 	Images, Side int
 	NoDelay      bool
 }
@@ -69,6 +70,7 @@ func (o *Options) Flags(f *flag.FlagSet) {
 		return err
 	})
 	f.IntVar(&o.Transactions, "transactions", 2000, Postgres+": that many reading ones, and a quarter of it writing ones")
+	f.IntVar(&o.Scale, "scale", 0, Postgres+": make the database anew, with that many times 100,000 rows (0: keep it)")
 	f.IntVar(&o.Images, "images", 500, Orthanc+": images of a study")
 	f.IntVar(&o.Side, "side", 128, Orthanc+": pixels of an image's edge")
 	f.BoolVar(&o.NoDelay, "nodelay", false, Orthanc+": client and server send small segments at once (TCP_NODELAY), as Debian's don't")
@@ -78,6 +80,9 @@ func (o *Options) Flags(f *flag.FlagSet) {
 func (o Options) Check() error {
 	if o.Images < 1 || o.Side < 1 || o.Transactions < 1 {
 		return errors.New("--images, --side, --transactions: at least 1")
+	}
+	if o.Scale < 0 {
+		return errors.New("--scale: at least 0")
 	}
 	return nil
 }
@@ -91,7 +96,7 @@ func (o Options) Of(s Server) []Case {
 func (o Options) New(server string, lab *testbed.Lab, dir string) (Server, error) {
 	switch c := (clients{lab, dir}); server {
 	case Postgres:
-		return &postgres{clients: c, transactions: o.Transactions}, nil
+		return &postgres{clients: c, transactions: o.Transactions, scale: o.Scale}, nil
 	case Orthanc:
 		return &dicomServer{clients: c, Options: o}, nil
 	}

@@ -25,11 +25,16 @@ const databaseTarget = 0.7
 // postgres is the server with pgbench as its clients.
 type postgres struct {
 	clients
-	transactions int
+	transactions, scale int
+	scaled              bool
 }
 
 func (p *postgres) Cases() []Case {
 	var all []Case
+	server := "PostgreSQL"
+	if p.scale > 0 {
+		server += fmt.Sprintf(" of scale %d", p.scale)
+	}
 	for _, s := range []struct {
 		name, option string
 		transactions int
@@ -39,7 +44,7 @@ func (p *postgres) Cases() []Case {
 	} {
 		for _, clients := range []int{1, 4, 16} {
 			all = append(all, Case{
-				fmt.Sprintf("PostgreSQL, %s, clients: %d", s.name, clients), "1/s", databaseTarget, s.transactions,
+				fmt.Sprintf("%s, %s, clients: %d", server, s.name, clients), "1/s", databaseTarget, s.transactions,
 				func(ctx context.Context) (Result, error) { return p.bench(ctx, s.option, clients, s.transactions) },
 			})
 		}
@@ -53,12 +58,11 @@ func (p *postgres) bench(ctx context.Context, option string, clients, transactio
 	if err != nil {
 		return r, err
 	}
-	argv := []string{pgbench, "--no-vacuum", option, "--client=" + strconv.Itoa(clients), "--transactions=" + strconv.Itoa(max(transactions/clients, 1)),
-		"--host=" + Address, "--username=" + images.User}
+	argv := []string{"--no-vacuum", option, "--client=" + strconv.Itoa(clients), "--transactions=" + strconv.Itoa(max(transactions/clients, 1))}
 	if clients == 1 {
 		argv = append(argv, "--log", "--log-prefix="+filepath.Join(dir, "log"))
 	}
-	out, err := p.run(ctx, []string{"PGPASSWORD=" + images.Password}, append(argv, images.Database)...)
+	out, err := p.pgbench(ctx, argv...)
 	if err != nil {
 		return r, err
 	}
@@ -74,6 +78,12 @@ func (p *postgres) bench(ctx context.Context, option string, clients, transactio
 		r.Median, err = parseMedian(log)
 	}
 	return r, err
+}
+
+// pgbench runs it on the guest's database.
+func (p *postgres) pgbench(ctx context.Context, options ...string) ([]byte, error) {
+	argv := slices.Concat([]string{pgbench, "--host=" + Address, "--username=" + images.User}, options, []string{images.Database})
+	return p.run(ctx, []string{"PGPASSWORD=" + images.Password}, argv...)
 }
 
 // parseMedian reads pgbench's log, which has a line for each transaction, with its microseconds in the third place.
@@ -116,6 +126,12 @@ func (p *postgres) Ask(ctx context.Context) error {
 
 // WarmUp is long: after 800 reads, PostgreSQL and the guest's kernel still answer a third more slowly than later.
 func (p *postgres) WarmUp(ctx context.Context) error {
+	if p.scale > 0 && !p.scaled {
+		if _, err := p.pgbench(ctx, "--initialize", "--quiet", "--scale="+strconv.Itoa(p.scale)); err != nil {
+			return fmt.Errorf("make a database of scale %d: %w", p.scale, err)
+		}
+		p.scaled = true
+	}
 	_, reads := p.bench(ctx, "--select-only", 4, 2*p.transactions)
 	_, writes := p.bench(ctx, "--builtin=tpcb-like", 4, p.transactions/10)
 	return errors.Join(reads, writes)

@@ -60,7 +60,8 @@ type figures struct {
 	epochs           map[string]bench.Phase
 	requests         int
 	primary, replica time.Duration // of their processors
-	lockstep         []string      // what the guest's status has said at the end
+	wireBytes        uint64
+	lockstep         []string // what the guest's status has said at the end
 }
 
 func newComparison(o options) *comparison {
@@ -177,10 +178,16 @@ func (c *comparison) once(ctx context.Context, m loads.Case, f *figures) error {
 		return err
 	}
 	f.requests, f.primary, f.replica = f.requests+m.Requests, f.primary+primary, f.replica+replica
-	if g, err = c.stage.Fresh(ctx); err == nil {
-		f.epochs, f.lockstep = bench.EpochsBetween(before, c.stage.Primary()), g.Lockstep()
+	if g, err = c.stage.Fresh(ctx); err != nil {
+		return err
 	}
-	return err
+	after := c.stage.Primary()
+	if before == nil || after == nil {
+		return errors.New("the primary tells nothing of itself")
+	}
+	f.epochs, f.lockstep = bench.EpochsBetween(before, after), g.Lockstep()
+	f.wireBytes += after.WireBytes - before.WireBytes
+	return nil
 }
 
 // spent says what a request has cost the hosts.
@@ -195,6 +202,8 @@ func (c *comparison) report() error {
 		solo, protected := c.figures[key{m.Name, alone}], c.figures[key{m.Name, pact.Checkpoints}]
 		row := bench.Compare(rowID, m.Name, m.Unit, protected.samples, solo.samples, m.Target)
 		row.Phases = protected.epochs
+		row.Note = fmt.Sprintf("processor time of primary and replica for a request: %s, without protection %s; %d bytes go to the other host",
+			protected.spent(), solo.spent(), protected.wireBytes/uint64(protected.requests))
 		r.Rows = append(r.Rows, row)
 		for _, mode := range c.modes {
 			f := c.figures[key{m.Name, mode}]
