@@ -60,7 +60,7 @@ func (Bochs) Port() string { return "ttyS1" }
 // BootLimit is described at emulator.Make. A start takes 10 to 20 s on a machine that has nothing else to do, and took 4 minutes on one that had.
 func (Bochs) BootLimit() time.Duration { return 10 * time.Minute }
 
-// SideBySide is described at emulator.Make. Bochs has its processors take turns of a few instructions, and its clock counts those of one.
+// SideBySide is described at emulator.Make. Bochs has its processors take turns of as many instructions each, and its clock counts those of one.
 func (Bochs) SideBySide() int { return 4 }
 
 // Launch is described at emulator.Make.
@@ -156,6 +156,9 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 	memory := min(s.MemoryMiB, bochsMemoryMiB)
 	// CPUID tells the clock rate of the real processor.
 	line := fmt.Sprintf("console=ttyS0,115200 panic=-1 mitigations=off quiet transparent_hugepage=always rdinit=/init nokaslr no_timer_check edd=off tsc_early_khz=%d", hz/1000)
+	if s.CPUs > 1 {
+		line += " idle=halt" // an idle processor returns from MWAIT at once, and takes as long to emulate as a busy one
+	}
 	images, err := bootImages(s.Kernel, s.Initrd, line, memory, dir)
 	if err != nil {
 		return "", err

@@ -37,6 +37,11 @@ var bochsMends = []mend{
 	{"memory/misc_mem.cc", "get_vector(offset), size);", "get_vector(offset), BX_MIN(size, BX_MEM_THIS block_size - offset % BX_MEM_THIS block_size));"},
 	// A processor that sleeps is asked every ten ticks whether something has come. Nothing does before the next timer runs off.
 	{"cpu/event.cc", "BX_TICKN(10);", "BX_TICKN(bx_pc_system.getNumCpuTicksLeftNextEvent());"},
+	// Several processors take turns of unequal length, and the clock counts the mean: one's speed depends on what the others do. And while
+	// all sleep, their time is counted out.
+	{"main.cc", "// do some instructions in each processor\n", equalTurns},
+	// While one of several processors copies memory, the clock goes on and the others stand still.
+	{"cpu/string.cc", "#include \"pc_system.h\"\n", "#include \"pc_system.h\"\n" + ownCopying},
 	// A clock that waits for the real one runs ahead of it by up to a second: time in which a host on a network hears nothing from others.
 	{"iodev/slowdown_timer.cc", "#define REALTIME_Q SECINUSEC", "#define REALTIME_Q (10*MSECINUSEC)"},
 	// A network card looks for a frame once in a millisecond, and takes one.
@@ -44,6 +49,33 @@ var bochsMends = []mend{
 	// A machine's console is added to what it said at earlier starts.
 	{"iodev/serial.cc", `file->getptr(), "wb")`, `file->getptr(), "ab")`},
 }
+
+// equalTurns takes the place of the body of Bochs's loop over the processors: each does one instruction for a tick. What it does beyond its
+// turn is taken from the next ones.
+const equalTurns = `const Bit64u turn = 64;
+BX_CPU_C *cpu = BX_CPU(processor);
+while (cpu->icount - cpu->icount_last_sync < turn) {
+  Bit64u before = cpu->icount;
+  cpu->cpu_run_trace();
+  if (cpu->icount == before) break; // it sleeps
+}
+Bit64u done = BX_MIN(turn, cpu->icount - cpu->icount_last_sync);
+cpu->icount_last_sync += done;
+executed += done;
+if (++processor == BX_SMP_PROCESSORS) {
+  BX_TICKN(executed ? turn : bx_pc_system.getNumCpuTicksLeftNextEvent());
+  processor = executed = 0;
+}
+if (bx_pc_system.kill_bochs_request) break;
+continue;
+`
+
+// ownCopying counts the steps of a repeated instruction as its processor's own, and lets the others have their turns after each page.
+const ownCopying = `#undef BX_TICKN
+#define BX_TICKN(n) \
+  if (BX_SMP_PROCESSORS == 1) bx_pc_system.tickn(n); \
+  else BX_CPU_THIS_PTR icount += (n), BX_CPU_THIS_PTR async_event |= BX_ASYNC_EVENT_STOP_TRACE
+`
 
 // mendBochs changes an unpacked source.
 func mendBochs(source string) error {
