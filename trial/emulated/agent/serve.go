@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -129,13 +128,11 @@ func (s *server) start(id uint64, c *control.Command) {
 	default:
 		cmd := exec.Command(c.Argv[0], c.Argv[1:]...)
 		cmd.Dir, cmd.Env = c.Dir, append(os.Environ(), c.Env...)
-		cmd.Stdout, cmd.Stderr = out, &stream{s.conn, id, control.Complain}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-		// What it has left behind may hold its output open.
-		cmd.WaitDelay = time.Second
+		var wait func() error
 		in, err := cmd.StdinPipe()
 		if err == nil {
-			err = cmd.Start()
+			wait, err = startRelayed(cmd, out, &stream{s.conn, id, control.Complain})
 		}
 		if err != nil {
 			run = func() (int, error) { return -1, err }
@@ -146,7 +143,7 @@ func (s *server) start(id uint64, c *control.Command) {
 			_ = j.input.Drain(in)
 			in.Close()
 		}()
-		run = func() (int, error) { return exitCode(cmd.Wait(), cmd.ProcessState) }
+		run = func() (int, error) { return exitCode(wait()) }
 	}
 	s.mu.Lock()
 	s.jobs[id] = j
@@ -166,11 +163,11 @@ func (s *server) start(id uint64, c *control.Command) {
 }
 
 // exitCode is as a shell has it.
-func exitCode(err error, state *os.ProcessState) (int, error) {
+func exitCode(err error) (int, error) {
 	var exit *exec.ExitError
 	switch {
-	case err == nil, errors.Is(err, exec.ErrWaitDelay):
-		return state.ExitCode(), nil
+	case err == nil:
+		return 0, nil
 	case errors.As(err, &exit):
 		if w, ok := exit.Sys().(syscall.WaitStatus); ok && w.Signaled() {
 			return 128 + int(w.Signal()), nil
