@@ -16,10 +16,11 @@ MAINTAINER=${MAINTAINER:-$(git log -1 --format='%cn <%ce>')}
 export SOURCE_DATE_EPOCH MAINTAINER
 date=$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y-%m-%dT%H:%M:%SZ)
 
-# v1.2.0 is 1.2.0, and the fifth commit after it 1.2.0+5.gHASH. Without a tag the number of commits says what is newer.
-case "$VERSION" in
-v[0-9]*) PACKAGE_VERSION=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/') ;;
-*) PACKAGE_VERSION="0.0.$(git rev-list --count HEAD)+g$(echo "$VERSION" | tr - .)" ;;
+# VERSION is a release number or comes from release/version.sh. The forms of git describe work too: v1.2.0-5-gHASH is 1.2.0+5.gHASH.
+# Any other name marks a build after the latest release.
+case "${VERSION#v}" in
+[0-9]*.*) PACKAGE_VERSION=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/') ;;
+*) PACKAGE_VERSION="$(sh release/version.sh).$(echo "$VERSION" | tr - .)" ;;
 esac
 export PACKAGE_VERSION
 

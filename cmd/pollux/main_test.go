@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/agent"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/release"
 )
 
 func TestMain(m *testing.M) {
@@ -234,12 +235,13 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 }
 
 func TestModuleVersion(t *testing.T) {
-	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v0.0.0-20261221070000-bb233d4aabbc": "v0.0.0-20261221070000-bb233d4aabbc", "(devel)": "dev", "": "dev"} {
+	dev := release.Latest().Number + "+0.dev"
+	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v0.0.0-20261221070000-bb233d4aabbc": dev + ".20261221070000.gbb233d4aabbc", "(devel)": dev, "": dev} {
 		if got := moduleVersion(&debug.BuildInfo{Main: debug.Module{Version: version}}, true); got != want {
 			t.Errorf("%q: %q, want %q", version, got, want)
 		}
 	}
-	if got := moduleVersion(nil, false); got != "dev" {
+	if got := moduleVersion(nil, false); got != dev {
 		t.Errorf("without build information: %q", got)
 	}
 }

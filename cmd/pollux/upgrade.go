@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/plain"
+	"github.com/pollux-ha/pollux/release"
 )
 
 // upgradePlan is how far an upgrade is, and what comes next.
@@ -57,7 +58,7 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 		}
 	}
 	for _, m := range s.Members {
-		p.Members = append(p.Members, upgradeMember{Name: m.Name, Role: m.Role, Version: m.Version, Done: m.Version == version})
+		p.Members = append(p.Members, upgradeMember{Name: m.Name, Role: m.Role, Version: release.Name(m.Version), Done: m.Version == version})
 		if m.State != "alive" {
 			p.Waits = append(p.Waits, fmt.Sprintf("%s does not answer", m.Name))
 		}

@@ -13,6 +13,14 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
+func TestUpgradePlanShowsReleaseNumbers(t *testing.T) {
+	const build = "0.3.0+5.g0123abcd"
+	plan := planUpgrade(&console.ClusterStatus{Members: []console.Member{{Name: "a", Version: "96bd3482"}, {Name: "b", Version: build}}}, build)
+	if want := []upgradeMember{{Name: "a", Version: "0.3.0"}, {Name: "b", Version: build, Done: true}}; !slices.Equal(plan.Members, want) {
+		t.Errorf("%+v, want %+v", plan.Members, want)
+	}
+}
+
 func TestPlanUpgrade(t *testing.T) {
 	status := func(change func(*console.ClusterStatus)) *console.ClusterStatus {
 		s := &console.ClusterStatus{
