@@ -94,7 +94,7 @@ func (s *schemas) orNull(t reflect.Type) object {
 // refer describes a type once, under its name. Those of other packages than console name their package too: SpecOfPact.
 func (s *schemas) refer(t reflect.Type) object {
 	name := title(t.Name())
-	if from := path.Base(t.PkgPath()); from != "console" {
+	if from := path.Base(t.PkgPath()); from != "console" && name != "GuestMove" { // released under that name
 		name += "Of" + title(from)
 	}
 	switch known := s.types[name]; known {

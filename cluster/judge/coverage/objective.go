@@ -48,6 +48,11 @@ func (c Coverage) with(o Objective) Coverage {
 	if o.UnprotectedMaxSeconds == 0 {
 		return c
 	}
+	return c.With(o)
+}
+
+// With adds an objective.
+func (c Coverage) With(o Objective) Coverage {
 	c.MaxSeconds = o.UnprotectedMaxSeconds
 	c.Causes = slices.Clone(c.Causes)
 	for i := range c.Causes {
