@@ -76,7 +76,5 @@ func (s *Server) endOwn(r *http.Request) (any, error) {
 	return asUserSessions(ended), err
 }
 
-// SetSessionCookie has a browser show a session from now on that an answer of the API has told, as to POST /api/v1/session/password.
-func SetSessionCookie(h http.Header, token string) {
-	h.Add("Set-Cookie", (&http.Cookie{Name: cookieName, Value: token, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode}).String())
-}
+// SetSessionCookie is console.SetSessionCookie.
+func SetSessionCookie(h http.Header, token string) { console.SetSessionCookie(h, token) }

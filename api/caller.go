@@ -12,23 +12,10 @@ import (
 )
 
 // Caller is the user who has sent a request.
-type Caller struct {
-	Name string
-	Role access.Role
-	// Session is the id of his session; empty: he has shown a token.
-	Session string
-}
+type Caller = console.Caller
 
-// CallerOf tells who has sent a request that was let in. False: no user has, but root of this machine, by the Unix socket, or anybody, where
-// no login is asked for.
-func CallerOf(r *http.Request) (Caller, bool) {
-	u, is := r.Context().Value(callerKey{}).(access.User)
-	c := Caller{Name: u.Name, Role: u.Role}
-	if s, has := sessionOf(r); has {
-		c.Session = s.ID
-	}
-	return c, is
-}
+// CallerOf is console.CallerOf.
+func CallerOf(r *http.Request) (Caller, bool) { return console.CallerOf(r) }
 
 func sessionOf(r *http.Request) (*sessions.Session, bool) {
 	signer, _ := access.Shown(r.Context())

@@ -14,13 +14,11 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/console"
 )
 
 // Door is where a member answers over TLS: its api_address, as others reach it.
-type Door struct {
-	Name    string `json:"name"`
-	Address string `json:"address"` // like 10.77.1.1:7702
-}
+type Door = console.Door
 
 const (
 	// doorKind is of the board's documents that tell members' api_address, each under the member's name.
@@ -59,7 +57,7 @@ func (s *Server) Announce(address, clusterAddress string) {
 	s.wg.Go(func() {
 		told := ""
 		for {
-			known, err := d.announce(ctx, s.d.Node())
+			known, err := announce(ctx, d, s.d.Node())
 			if known {
 				return
 			}
@@ -75,7 +73,7 @@ func (s *Server) Announce(address, clusterAddress string) {
 }
 
 // announce has the board say what the door is, if it can be changed now.
-func (d Door) announce(ctx context.Context, n *consensus.Node) (known bool, err error) {
+func announce(ctx context.Context, d Door, n *consensus.Node) (known bool, err error) {
 	old := n.Document(doorKind, d.Name)
 	var was Door
 	if _ = json.Unmarshal(old.Body, &was); was.Address == d.Address {

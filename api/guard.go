@@ -56,7 +56,7 @@ func newGuard(who func(string) (access.User, error), record func(string, map[str
 	}
 }
 
-type callerKey struct{}
+type callerKey = access.CallerKey
 
 func fromOutside(r *http.Request) bool {
 	_, yes := console.Origin(r.Context()).(console.Visitor)

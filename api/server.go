@@ -71,6 +71,8 @@ type Server struct {
 	wg        sync.WaitGroup
 }
 
+func init() { console.RegisterDaemon(Serve) }
+
 // Serve begins to answer on l, which it closes in the end.
 func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 	s := &Server{d: d, log: log, attempts: newAttempts(), guard: newGuard(d.Users().Who, d.Records().TurnedAway)}

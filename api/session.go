@@ -15,8 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// cookieName says to browsers that the cookie is for this very host, by TLS alone (RFC 6265bis, section 4.1.3.2).
-const cookieName = "__Host-pollux"
+const cookieName = sessions.CookieName
 
 func cookie(r *http.Request) (string, bool) {
 	all := r.CookiesNamed(cookieName)

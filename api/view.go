@@ -39,6 +39,15 @@ func (s *Server) now(ctx context.Context) (view, error) {
 	return s.shared.last, nil
 }
 
+// View implements console.Server.View.
+func (s *Server) View(ctx context.Context) (*console.View, error) {
+	v, err := s.now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &console.View{At: v.Now, Status: v.status, Alarms: v.Alarms, Readiness: v.Readiness}, nil
+}
+
 // Changes is closed as soon as a guest has changed its state or its host, or a member has fallen silent or answers again.
 func (s *Server) Changes() <-chan struct{} { return s.overview.Changes() }
 

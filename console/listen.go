@@ -49,12 +49,18 @@ func Listen(path string) (net.Listener, error) {
 
 // Server answers requests that come to the listeners of this package.
 type Server struct {
+	api  backend // a daemon's API server; nil: http serves a plain handler
 	http *http.Server
 	wg   sync.WaitGroup
 }
 
 // Serve begins to answer on l, which it closes in the end. Origin tells h where a request comes from.
+//
+// If h is a *daemon.Daemon, Serve serves that daemon's API. The program must then link package api, as package member does.
 func Serve(l net.Listener, h http.Handler, log *zap.Logger) *Server {
+	if api := serveDaemon(l, h, log); api != nil {
+		return &Server{api: api}
+	}
 	s := &Server{http: &http.Server{
 		Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, MaxHeaderBytes: maxHeaderBytes, ErrorLog: zap.NewStdLog(log), ConnContext: WithOrigin,
 	}}
@@ -63,10 +69,19 @@ func Serve(l net.Listener, h http.Handler, log *zap.Logger) *Server {
 }
 
 // ServeAlso answers on one more listener, and closes it in the end.
-func (s *Server) ServeAlso(l net.Listener) { s.wg.Go(func() { _ = s.http.Serve(l) }) }
+func (s *Server) ServeAlso(l net.Listener) {
+	if s.api != nil {
+		s.api.ServeAlso(l)
+		return
+	}
+	s.wg.Go(func() { _ = s.http.Serve(l) })
+}
 
 // Close ends it. Whoever waits for an answer is cut off.
 func (s *Server) Close() error {
+	if s.api != nil {
+		return s.api.Close()
+	}
 	err := s.http.Close()
 	s.wg.Wait()
 	return err
