@@ -101,7 +101,17 @@ func agree(all map[string]*machine) {
 // not all have is refused with their names. At the end all have come to the same state, whichever version reads their logs.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	before, now := versions.Before(t), versions.Now(t)
+	rollingUpgrade(t, versions.Before(t))
+}
+
+// The same from release 0.2.0, which raises the cluster's level from 2.
+func TestRollingUpgradeRaisesTheLevel(t *testing.T) {
+	t.Parallel()
+	rollingUpgrade(t, versions.Release(t, "0.2.0"))
+}
+
+func rollingUpgrade(t *testing.T, before *versions.Version) {
+	now := versions.Now(t)
 	for _, order := range [][]string{{"a", "b", "w"}, {"w", "b", "a"}} {
 		t.Run(strings.Join(order, " then "), func(t *testing.T) {
 			t.Parallel()
@@ -120,7 +130,7 @@ func TestRollingUpgrade(t *testing.T) {
 				}
 				m.start()
 				whole(all)
-				upgraded(t, all, order, i)
+				upgraded(t, all, order, i, before.Level)
 				agree(all)
 			}
 			for _, m := range all {
@@ -129,7 +139,11 @@ func TestRollingUpgrade(t *testing.T) {
 				}
 			}
 			isProven(t, all["a"], all["b"], all["w"])
-			noWayBack(t, all["b"], before.Member(t))
+			if before.Level < now.Level {
+				noWayBack(t, all["b"], before.Member(t))
+			} else {
+				downgrade(t, all, all["b"], before.Member(t))
+			}
 			var logs []versions.Log
 			for name, m := range all {
 				m.stop()
@@ -140,8 +154,8 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-// upgraded gives orders after the i-th member in the order was upgraded.
-func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
+// upgraded gives orders after the i-th member in the order was upgraded from a release of the given level.
+func upgraded(t *testing.T, all map[string]*machine, order []string, i, level int) {
 	t.Helper()
 	ctx, m := t.Context(), all[order[i]]
 	for j, name := range []string{order[0], order[2]} { // a new one, and one that is old until the end
@@ -168,20 +182,8 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
 	g = m.sees("switched over", func(o *console.Guest) bool {
 		return o.State == "protected" && o.Primary == g.Replica && len(o.Processes) == 2
 	})
-	if slices.Contains(order[i+1:], g.Replica) {
-		if _, err := m.client.Backup(ctx, "g", console.BackupRequest{Directory: "/var/tmp"}); err == nil || !strings.Contains(err.Error(), "upgrade it first") {
-			t.Errorf("an order that the daemon of %s does not know: %v", g.Replica, err)
-		}
-		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
-		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members know plans") {
-			t.Errorf("a plan that %s would not carry out: %v", g.Replica, err)
-		}
-	}
-	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); i+1 < len(order) && (err == nil || !strings.Contains(err.Error(), "can suspend guests yet: upgrade")) {
-		t.Errorf("a guest is suspended while %v are not upgraded: %v", order[i+1:], err)
-	}
-	if i+1 < len(order) {
-		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members understand this yet: upgrade")
+	if level == 2 {
+		refusedAtLevel2(t, m, g, order[i+1:])
 	}
 	kill := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: "g", Process: &link.ProcessFault{Kind: link.ProcessKilled}}
 	if g.Replica == order[i] {
@@ -197,9 +199,12 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
 
 	old := order[i+1:]
 	_, err := m.client.SetHardware(ctx, fmt.Sprintf("g-%d-%s", i, order[2]), console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 2}})
-	if len(old) == 0 {
+	if len(old) == 0 || level == consensus.Level {
 		if err != nil {
-			t.Errorf("all are upgraded: %v", err)
+			t.Errorf("all members are of level %d: %v", consensus.Level, err)
+		}
+		if s, err := m.client.Status(ctx); err != nil || s.Level != consensus.Level || len(s.Behind) != 0 {
+			t.Errorf("no member holds the level down: %+v, %v", s, err)
 		}
 		return
 	}
@@ -211,9 +216,44 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i int) {
 			t.Errorf("%v are to be upgraded: %v", old, err)
 		}
 	}
-	if s, err := m.client.Status(ctx); err != nil || s.Level != consensus.Level-1 || len(s.Behind) != len(old) {
+	if s, err := m.client.Status(ctx); err != nil || s.Level != level || len(s.Behind) != len(old) {
 		t.Errorf("%v are to be upgraded: level %d, behind %v, %v", old, s.Level, s.Behind, err)
 	}
+}
+
+// refusedAtLevel2 gives orders that must be refused while the members in old run release 0.2.0.
+func refusedAtLevel2(t *testing.T, m *machine, g *console.Guest, old []string) {
+	t.Helper()
+	ctx := t.Context()
+	if slices.Contains(old, g.Replica) {
+		if _, err := m.client.Backup(ctx, "g", console.BackupRequest{Directory: "/var/tmp"}); err == nil || !strings.Contains(err.Error(), "upgrade it first") {
+			t.Errorf("an order that the daemon of %s does not know: %v", g.Replica, err)
+		}
+		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
+		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members know plans") {
+			t.Errorf("a plan that %s would not carry out: %v", g.Replica, err)
+		}
+	}
+	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); len(old) > 0 && (err == nil || !strings.Contains(err.Error(), "can suspend guests yet: upgrade")) {
+		t.Errorf("a guest is suspended while %v are not upgraded: %v", old, err)
+	}
+	if len(old) > 0 {
+		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members understand this yet: upgrade")
+	}
+}
+
+// downgrade downgrades a host to a release of the same level. It must read what this version has stored, and take orders.
+func downgrade(t *testing.T, all map[string]*machine, m *machine, before string) {
+	t.Helper()
+	m.stop()
+	runs(m, before, "host")
+	m.start()
+	whole(all)
+	if _, err := m.client.Create(t.Context(), console.CreateRequest{Name: "downgraded", Spec: spec()}); err != nil {
+		t.Fatal(err)
+	}
+	agree(all)
+	m.sees("protected", func(g *console.Guest) bool { return g.State == "protected" })
 }
 
 // noWayBack has a member run the version before once more. It does not start: it would refuse what the others have applied.
@@ -237,17 +277,23 @@ func noWayBack(t *testing.T, m *machine, before string) {
 // Both versions make the same of whatever a log may have while one member is of the version before: also of what that one refuses.
 func TestBothVersionsComeToTheSameState(t *testing.T) {
 	t.Parallel()
-	before, now := versions.Before(t), versions.Now(t)
-	const seeds, entries = 20, 2000
-	for seed := range uint64(seeds) {
-		log := randomLog(rand.New(rand.NewPCG(seed, 0)), entries)
-		if is, was := now.State(t, log), before.State(t, log); !bytes.Equal(is, was) {
-			t.Fatalf("seed %d: this version makes of the log\n%s\nthe one before made\n%s", seed, is, was)
-		}
+	now := versions.Now(t)
+	for _, number := range []string{versions.Released.Number, "0.2.0"} {
+		t.Run(number, func(t *testing.T) {
+			before := versions.Release(t, number)
+			const seeds, entries = 20, 2000
+			for seed := range uint64(seeds) {
+				log := randomLog(rand.New(rand.NewPCG(seed, 0)), entries, before.Level)
+				if is, was := now.State(t, log), before.State(t, log); !bytes.Equal(is, was) {
+					t.Fatalf("seed %d: this version makes of the log\n%s\nthe one before made\n%s", seed, is, was)
+				}
+			}
+		})
 	}
 }
 
-func randomLog(r *rand.Rand, n int) []versions.Entry {
+func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
+	released, now := fmt.Sprint("released level ", clusterLevel), fmt.Sprint("now level ", consensus.Level)
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	var log []versions.Entry
 	add := func(e any) {
@@ -260,12 +306,12 @@ func randomLog(r *rand.Rand, n int) []versions.Entry {
 			"cluster_address": "10.0.0.1:1", "gossip_address": "10.0.0.1:2", "version": version, "replaces": pick("", "s1"+name, "s2"+name),
 		}}
 	}
-	add(member("w", "witness", "released level 2")) // it stays so: w never leaves
+	add(member("w", "witness", released)) // it stays so: w never leaves
 	state := pact.NewState()
 	for len(log) < n {
 		switch r.IntN(30) {
 		case 0:
-			add(member(pick("a", "b", "c"), "host", pick("released level 2", "now level 3")))
+			add(member(pick("a", "b", "c"), "host", pick(released, now)))
 			continue
 		case 1:
 			add(map[string]any{"leave": map[string]string{"name": pick("a", "b", "c", "d")}})
@@ -319,7 +365,7 @@ func randomLog(r *rand.Rand, n int) []versions.Entry {
 		if level := c.Kind.Level(); level > 1 {
 			e = map[string]any{"level": level, "command": c}
 		}
-		if c.Kind != pact.SetHardware {
+		if c.Kind.Level() <= clusterLevel {
 			state.Apply(c, uint64(len(log)+1))
 		}
 		add(e)

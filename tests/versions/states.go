@@ -13,8 +13,12 @@ type Entry struct {
 	Data  []byte
 }
 
-// later says whether released members refuse it.
-func (e Entry) later() bool { return bytes.HasPrefix(e.Data, []byte(`{"level":3`)) }
+// level is the cluster level that the entry needs.
+func (e Entry) level() int {
+	head := struct{ Level int }{1}
+	_ = json.Unmarshal(e.Data, &head) // every version refuses what is not JSON
+	return head.Level
+}
 
 // State is what the version makes of a log: the bytes of a snapshot.
 func (v *Version) State(t testing.TB, log []Entry) []byte {
@@ -25,7 +29,7 @@ func (v *Version) State(t testing.TB, log []Entry) []byte {
 			t.Fatal(err)
 		}
 	}
-	return Run(t, b.Bytes(), v.replay(t), "state")
+	return Run(t, b.Bytes(), v.Program(t, "replay"), "state")
 }
 
 // Log is the log of a member that does not run.
@@ -36,7 +40,7 @@ type Log struct {
 
 func (v *Version) read(t testing.TB, l Log) (log []Entry) {
 	t.Helper()
-	for d := json.NewDecoder(bytes.NewReader(Run(t, nil, v.replay(t), "log", l.Dir, l.Role, l.Member))); d.More(); {
+	for d := json.NewDecoder(bytes.NewReader(Run(t, nil, v.Program(t, "replay"), "log", l.Dir, l.Role, l.Member))); d.More(); {
 		var e Entry
 		if err := d.Decode(&e); err != nil {
 			t.Fatal(err)
@@ -47,7 +51,7 @@ func (v *Version) read(t testing.TB, l Log) (log []Entry) {
 }
 
 // SameStates compares, byte by byte, the states to which the logs of all members lead, and what each version makes of them. The logs must have
-// an order that released members refuse: it is the proof that the cluster was upgraded as a whole.
+// an entry of this version's level. If the version before has a lower level, that proves that the cluster was upgraded as a whole.
 func SameStates(t testing.TB, before, now *Version, members []Log) {
 	t.Helper()
 	logs := make([][]Entry, len(members))
@@ -58,9 +62,8 @@ func SameStates(t testing.TB, before, now *Version, members []Log) {
 			shortest = logs[i]
 		}
 	}
-	first := slices.IndexFunc(shortest, Entry.later)
-	if first < 0 {
-		t.Fatal("no log has the order that only upgraded members understand")
+	if !slices.ContainsFunc(shortest, func(e Entry) bool { return e.level() == now.Level }) {
+		t.Fatalf("the shortest log has no entry of level %d", now.Level)
 	}
 	want := now.State(t, shortest)
 	for i, m := range members {
@@ -68,7 +71,11 @@ func SameStates(t testing.TB, before, now *Version, members []Log) {
 			t.Errorf("%s has come to another state:\n%s\nwant\n%s", m.Member, got, want)
 		}
 	}
-	// Up to there the version before reads the same in it.
+	// The version before must agree on the whole log, or up to the first entry above its level.
+	first := slices.IndexFunc(shortest, func(e Entry) bool { return e.level() > before.Level })
+	if first < 0 {
+		first = len(shortest)
+	}
 	if is, was := now.State(t, shortest[:first]), before.State(t, shortest[:first]); !bytes.Equal(is, was) {
 		t.Errorf("this version makes of the log\n%s\nthe one before made\n%s", is, was)
 	}

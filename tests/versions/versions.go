@@ -8,42 +8,68 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/pollux-ha/pollux/release"
 )
 
-// Released is the commit of the version before this one. With another one, oldest of tests/layout rises to its consensus.Level.
-const Released = "a5a6bb21"
+// Released is the version before this one.
+var Released = release.Latest()
 
 // Version is the sources of a version, and what has been built from them.
 type Version struct {
+	Level   int // its consensus.Level
 	sources string
 	built   string // a directory
 
 	building sync.Mutex // tests that run side by side share what is built
 }
 
-// Before is the released version. The test is skipped where this copy of the repository lacks its history.
+// Before is the version before this one.
 func Before(t testing.TB) *Version {
 	t.Helper()
+	return Release(t, Released.Number)
+}
+
+// Release is a released version. The test is skipped where this copy of the repository lacks its history.
+func Release(t testing.TB, number string) *Version {
+	t.Helper()
+	r, ok := release.Find(number)
+	if !ok {
+		t.Fatalf("there is no release %s", number)
+	}
 	if testing.Short() {
 		t.Skip("builds the version before this one")
 	}
-	if b, err := in(t, root(t), "git", "cat-file", "-e", Released+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("the history of this copy does not go back to %s, the version before this one: %s", Released, bytes.TrimSpace(b))
+	if b, err := in(t, root(t), "git", "cat-file", "-e", r.Commit+"^{commit}").CombinedOutput(); err != nil {
+		t.Skipf("the history of this copy does not go back to release %s: %s", number, bytes.TrimSpace(b))
 	}
-	v := &Version{sources: t.TempDir(), built: t.TempDir()}
+	sources := t.TempDir()
 	unpack := `git archive "$1" | tar -x -C "$2" --exclude=tests --exclude=testdata`
-	if b, err := in(t, root(t), "sh", "-c", unpack, "sh", Released, v.sources).CombinedOutput(); err != nil {
-		t.Fatalf("unpack %s: %v\n%s", Released, err, b)
+	if b, err := in(t, root(t), "sh", "-c", unpack, "sh", r.Commit, sources).CombinedOutput(); err != nil {
+		t.Fatalf("unpack %s: %v\n%s", number, err, b)
 	}
-	return v
+	return newVersion(t, sources)
 }
 
 // Now is this version: the working tree.
 func Now(t testing.TB) *Version {
 	t.Helper()
-	return &Version{sources: root(t), built: t.TempDir()}
+	return newVersion(t, root(t))
+}
+
+func newVersion(t testing.TB, sources string) *Version {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(sources, "cluster/consensus/level.go"))
+	found := regexp.MustCompile(`(?m)^const Level = (\d+)$`).FindSubmatch(b)
+	if found == nil {
+		t.Fatalf("no consensus.Level in %s: %v", sources, err)
+	}
+	level, _ := strconv.Atoi(string(found[1]))
+	return &Version{Level: level, sources: sources, built: t.TempDir()}
 }
 
 // root is the working tree, which the package under test is a part of.
@@ -71,13 +97,13 @@ func (v *Version) Pollux(t testing.TB) string {
 // Member runs the daemon of a member, and has nothing else of the program in it: testdata/member.go.txt.
 func (v *Version) Member(t testing.TB) string {
 	t.Helper()
-	return v.build(t, "member", "-overlay", v.overlay(t), "./cluster/upgrade/member")
+	return v.Program(t, "member")
 }
 
-// replay is testdata/replay.go.txt.
-func (v *Version) replay(t testing.TB) string {
+// Program builds testdata/NAME.go.txt against this version's packages.
+func (v *Version) Program(t testing.TB, name string) string {
 	t.Helper()
-	return v.build(t, "replay", "-overlay", v.overlay(t), "./cluster/upgrade/replay")
+	return v.build(t, name, "-ldflags", "-s -w", "-overlay", v.overlay(t, name), "./cluster/upgrade/"+name)
 }
 
 // build builds a program, once for each Version.
@@ -99,14 +125,14 @@ func (v *Version) build(t testing.TB, name string, args ...string) string {
 }
 
 // overlay puts testdata among the sources. Those files are no package by themselves, hence their names.
-func (v *Version) overlay(t testing.TB) string {
+func (v *Version) overlay(t testing.TB, name string) string {
 	t.Helper()
 	testdata := filepath.Join(root(t), "tests/versions/testdata")
-	b, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(v.sources, "cluster/upgrade/member/main.go"):     filepath.Join(testdata, "member.go.txt"),
-		filepath.Join(v.sources, "cluster/upgrade/replay/main.go"):     filepath.Join(testdata, "replay.go.txt"),
-		filepath.Join(v.sources, "cluster/consensus/upgrade_parts.go"): filepath.Join(testdata, "entries.go.txt"),
-	}})
+	files := map[string]string{filepath.Join(v.sources, "cluster/upgrade", name, "main.go"): filepath.Join(testdata, name+".go.txt")}
+	if name == "replay" { // only where it is needed: everything that imports consensus is compiled again
+		files[filepath.Join(v.sources, "cluster/consensus/upgrade_parts.go")] = filepath.Join(testdata, "entries.go.txt")
+	}
+	b, err := json.Marshal(map[string]map[string]string{"Replace": files})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -402,7 +402,7 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 
 // judge ends the clients and looks at what they have seen.
 func (h *half) judge(ctx context.Context) error {
-	// Members of the version before refuse it.
+	// versions.SameStates needs an entry of the highest level in the log: SetHardware is one.
 	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {
 		return err
 	}
