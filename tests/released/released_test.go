@@ -6,12 +6,12 @@
 //	disks/      two disks as of epoch 8, their marks, and a journal that goes on to epoch 12
 //	disks.want  what the disks hold as of epoch 12
 //	changes     the record of written regions of one disk: base 7, regions 3 and 70
+//
+// From 0.3.0 on, testdata/fixtures has a whole cluster for each release: see README.md.
 package released
 
 import (
-	"archive/tar"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,6 +21,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
@@ -53,50 +54,13 @@ func each(t *testing.T, part string, test func(t *testing.T, dir string)) {
 	for _, a := range archives {
 		t.Run(filepath.Base(a), func(t *testing.T) {
 			dir := t.TempDir()
-			if err := unpack(a, dir); err != nil {
-				t.Fatal(err)
-			}
+			unpack(t, a, dir)
 			if _, err := os.Stat(filepath.Join(dir, part)); err != nil {
 				return
 			}
 			found++
 			test(t, dir)
 		})
-	}
-}
-
-func unpack(archive, dir string) error {
-	f, err := os.Open(archive)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		return err
-	}
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		path := filepath.Join(dir, filepath.FromSlash(h.Name))
-		if h.FileInfo().IsDir() {
-			if err := os.MkdirAll(path, 0o700); err != nil {
-				return err
-			}
-			continue
-		}
-		b, err := io.ReadAll(r)
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(path, b, h.FileInfo().Mode()); err != nil {
-			return err
-		}
 	}
 }
 
@@ -134,13 +98,16 @@ func TestLog(t *testing.T) {
 func TestCertificates(t *testing.T) {
 	each(t, "state", func(t *testing.T, dir string) {
 		dir = filepath.Join(dir, "state", "pki")
-		id, err := pki.Load(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if id.Name() != "a" || id.Role() != pki.RoleHost {
-			t.Errorf("%s, %s", id.Name(), id.Role())
-		}
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // sets the fake clock: the certificates expire in 2036
+			id, err := pki.Load(dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if id.Name() != "a" || id.Role() != pki.RoleHost {
+				t.Errorf("%s, %s", id.Name(), id.Role())
+			}
+		})
 		if _, err := pki.LoadCA(dir); err != nil {
 			t.Error(err)
 		}

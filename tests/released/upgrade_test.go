@@ -1,0 +1,177 @@
+package released
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/replica/suspend"
+)
+
+// The daemons of this version start on a release's state directories, and an operator uses what is there. No guest runs.
+func TestFixtureCluster(t *testing.T) {
+	eachFixture(t, func(t *testing.T, tarball string) {
+		if !inNamespaces(t) {
+			return
+		}
+		r := upgradedRig(t, tarball)
+		t.Run("state", r.checkState)
+		t.Run("archive", r.checkArchive)
+		t.Run("sealed", r.checkSealedLogs)
+		t.Run("suspended", r.checkSuspended)
+		// These replace the guest's memory and disk.
+		t.Run("snapshot", r.checkSnapshot)
+		t.Run("backups", r.checkBackups)
+		t.Run("site", r.checkSiteCopy)
+	})
+}
+
+func upgradedRig(t *testing.T, tarball string) *fixtureRig {
+	r := newFixtureRig(t, tarball)
+	// An upgrade leaves the Raft log in place. Daemons that notice that it was copied would first wait for each other.
+	place := regexp.MustCompile(`"place":"[^"]*"`)
+	for _, name := range rigMachines {
+		path := name + "/state/raft/start.json"
+		saveFile(t, path, place.ReplaceAll(read(t, path), []byte(`"place":""`)))
+	}
+	r.start(t, rigMachines...)
+	r.awaitCluster(t, "w", "a", "b")
+	r.awaitCluster(t, "s")
+	r.awaitGuest(t, "ledger", "suspended")
+	return r
+}
+
+// storedGuest is the part of a guest's status that comes from the Raft log. It stays raw so that a dropped field shows.
+type storedGuest struct {
+	Assignment json.RawMessage `json:"assignment"`
+	Tags       json.RawMessage `json:"tags"`
+	Objective  json.RawMessage `json:"objective"`
+	Backups    struct {
+		Plan json.RawMessage `json:"plan"`
+		Last json.RawMessage `json:"last"`
+	} `json:"backups"`
+}
+
+func (r *fixtureRig) checkState(t *testing.T) {
+	for _, name := range []string{"a", "b", "w"} {
+		for _, guest := range []string{"ledger", "vault"} {
+			var got, want storedGuest
+			noError(t, json.Unmarshal(r.pollux(t, name, "guest status %s -o json", guest), &got), json.Unmarshal(read(t, "want/"+guest+".json"), &want))
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("%s has\n%s\nwhere the release had\n%s", name, got, want)
+			}
+		}
+		r.pollux(t, name, "events verify %s/state/events.jsonl", name)
+	}
+	r.pollux(t, "a", "--api b@10.77.1.2:7702 --api-token-file ada.token guest tag vault upgraded")
+}
+
+func (r *fixtureRig) checkArchive(t *testing.T) {
+	r.pollux(t, "a", "events verify archive --keys want/keys --for release")
+}
+
+// A new archive verifies with the old keys and extends the old one, and no member had to replace a log to make it.
+func (r *fixtureRig) checkSealedLogs(t *testing.T) {
+	r.pollux(t, "b", "events export new-archive --for upgrade")
+	r.pollux(t, "b", "events verify new-archive --keys want/keys --for upgrade")
+	logs, _ := filepath.Glob("archive/*/records.jsonl")
+	if len(logs) < 3 {
+		t.Errorf("the archive has only %q", logs)
+	}
+	for _, log := range logs {
+		if !bytes.HasPrefix(read(t, "new-"+log), read(t, log)) {
+			t.Errorf("the new archive does not extend %s", log)
+		}
+	}
+	for _, name := range rigMachines {
+		seals, err := r.client(name).Seals(t.Context())
+		noError(t, err)
+		if aside, _ := filepath.Glob(name + "/state/sealed/aside-*"); len(aside)+len(seals.Findings) > 0 {
+			t.Errorf("%s set aside %q, and found %+v", name, aside, seals.Findings)
+		}
+	}
+}
+
+func (r *fixtureRig) checkSuspended(t *testing.T) {
+	r.checkSavedMemory(t, "a", "suspend")
+	r.checkSavedMemory(t, "b", "suspend")
+}
+
+func (r *fixtureRig) checkSnapshot(t *testing.T) {
+	r.pollux(t, "a", "guest snapshot revert ledger kept --yes")
+	r.checkSavedMemory(t, "b", "snapshot")
+}
+
+func (r *fixtureRig) checkBackups(t *testing.T) {
+	for number := 3; number >= 1; number-- {
+		r.checkRestore(t, "backups/*", number)
+	}
+}
+
+func (r *fixtureRig) checkSiteCopy(t *testing.T) {
+	r.await(t, "the other site to list its copy", func() bool {
+		sites, err := r.client("s").Sites(t.Context())
+		return err == nil && len(sites) == 1 && len(sites[0].Copies) == 1 && !sites[0].Copies[0].Time.IsZero()
+	})
+	r.checkRestore(t, "sites/north/ledger/*", 3)
+}
+
+func (r *fixtureRig) checkRestore(t *testing.T, pattern string, number int) {
+	full, _ := filepath.Glob(filepath.Join(fixtureDir, pattern, "ledger-disk0.1.qcow2"))
+	if len(full) != 1 {
+		t.Fatalf("full backups in %s: %q", pattern, full)
+	}
+	series := filepath.Dir(full[0])
+	r.pollux(t, "a", "disk check %s", series)
+	r.pollux(t, "a", "guest restore ledger --host a --from %s --backup %d --yes", series, number)
+	checkLedgerDisk(t, "a", ledgerSteps[number-1])
+}
+
+// checkSavedMemory loads a host's memory image with the checks that a resume makes before it needs KVM.
+func (r *fixtureRig) checkSavedMemory(t *testing.T, host, step string) {
+	checkLedgerDisk(t, host, step)
+	g, dir := r.awaitGuest(t, "ledger", "suspended"), host+"/state/guests/ledger"
+	if !g.Assignment.Suspended.Has(host) {
+		t.Fatalf("%s has no image: %+v", host, g.Assignment.Suspended)
+	}
+	disk, err := os.Open(dir + "/disk0.raw")
+	noError(t, err)
+	defer disk.Close()
+	stamp, err := durable.Stamp(disk, int64(g.Spec.Disks[0].SizeBytes), false, t.Context().Err)
+	noError(t, err)
+	term := g.Assignment.Suspended.Term
+	moment := suspend.Moment{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
+	if step == "snapshot" {
+		moment = moment.AsSnapshot(moment.Disks)
+	}
+	ram := make([]byte, moment.MemoryBytes)
+	_, err = suspend.Read(bytes.NewReader(read(t, link.MemoryFile(dir, term))), moment, ram, func(uint64) error { return nil })
+	noError(t, err)
+	checkLedgerKeys(t, step, func(key string) bool { return bytes.Contains(ram, []byte(ledgerValue(key))) })
+}
+
+func checkLedgerDisk(t *testing.T, host, step string) {
+	t.Helper()
+	disk := read(t, host+"/state/guests/ledger/disk0.raw")
+	if !bytes.Equal(disk, read(t, "want/"+step+".raw")) {
+		t.Errorf("the disk on %s is not what it was at %s", host, step)
+	}
+	checkLedgerKeys(t, step, func(key string) bool { return bytes.Contains(disk, []byte(ledgerValue(key))) })
+}
+
+// checkLedgerKeys expects the keys up to a step, and no later one.
+func checkLedgerKeys(t *testing.T, step string, has func(key string) bool) {
+	t.Helper()
+	for i, key := range ledgerSteps {
+		if got, want := has(key), i <= slices.Index(ledgerSteps, step); got != want {
+			t.Errorf("at %s, key %s is present: %t, want %t", step, key, got, want)
+		}
+	}
+}
