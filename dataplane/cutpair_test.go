@@ -10,6 +10,11 @@ import (
 // TestCutLinkOfAPair: the link between both hosts of a guest is cut by an operator's order. One of them goes on alone; once the
 // link is good, both are a pair again.
 func TestCutLinkOfAPair(t *testing.T) {
+	t.Run("primary wins", func(t *testing.T) { cutLink(t, partyA) })
+	t.Run("replica wins", func(t *testing.T) { cutLink(t, partyB) })
+}
+
+func cutLink(t *testing.T, wins pact.Party) {
 	r, a, b, certs := pairUp(t)
 	r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
 	order := func(seconds float64) {
@@ -19,12 +24,24 @@ func TestCutLinkOfAPair(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	winner, loser, next := a, b, partyB
+	if wins == partyB {
+		winner, loser, next = b, a, pact.Party{Host: "a", Incarnation: 0xa2}
+	}
+	muteLoser := func(mute bool) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		loser.mute = mute
+	}
+	muteLoser(true)
 	order(600)
 	got := r.until("one of them goes on alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo })
+	if got.Primary != wins {
+		t.Fatalf("%v is the primary, want %v", got.Primary, wins)
+	}
+	muteLoser(false)
 	a.awaitLogged(t, link.OrderLinkFault, "outcome", link.LinkCut)
-	winner, loser, next := a, b, partyB
-	if got.Primary == partyB {
-		winner, loser, next = b, a, pact.Party{Host: "a", Incarnation: 0xa2}
+	if winner == b {
 		a.exited(t, link.ExitReplaced) // and the fault with it
 	}
 	loser.drain() // what it was entitled to say before

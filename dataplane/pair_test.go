@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -70,6 +71,7 @@ type member struct {
 	conn   *link.Conn
 	hello  *link.Hello
 	status link.Status
+	mute   bool // like raft.mute, for this process only
 	wire   *os.File
 	dir    string
 	gone   chan struct{} // closed at its end, with code set
@@ -115,6 +117,9 @@ func (r *raft) tell() {
 	if !ok {
 		return
 	}
+	if len(r.procs) > 2 { // a process calls the last peer that it was sent, which would depend on map order
+		r.t.Errorf("%d processes are registered for two hosts", len(r.procs))
+	}
 	for party, m := range r.procs {
 		if m.conn == nil {
 			continue
@@ -143,7 +148,7 @@ func (r *raft) serve(m *member, conn *link.Conn) {
 		case msg.Status != nil:
 			m.status = *msg.Status
 			r.moved.Broadcast()
-		case msg.Proposal != nil && r.mute:
+		case msg.Proposal != nil && (r.mute || m.mute):
 			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Unknown: "no quorum"}})
 		case msg.Proposal != nil && msg.Proposal.Kind == pact.Plug && !r.takesPlug():
 			r.moved.Broadcast()
@@ -230,13 +235,16 @@ func certificates(t *testing.T) map[string]string {
 	return dirs
 }
 
-// launch starts a process on a host's directory.
+// launch starts a process on a host's directory. As with a real daemon, it replaces the host's previous incarnation.
 func (r *raft) launch(party pact.Party, dir, certs string) *member {
 	t := r.t
 	t.Helper()
 	nic := taptest.New(t, 1)
 	m := &member{wire: nic.Far[0], gone: make(chan struct{}), dir: dir}
+	r.mu.Lock()
 	a, _ := r.state.Guest("g")
+	maps.DeleteFunc(r.procs, func(p pact.Party, _ *member) bool { return p.Host == party.Host })
+	r.mu.Unlock()
 	cfg := link.ProcessConfig{
 		Guest: "g", Party: party, Spec: a.Spec, Disks: []string{filepath.Join(dir, "disk0.raw")}, Journal: filepath.Join(dir, "journal"),
 		Taps: []string{"tap0"}, ControlSocket: filepath.Join(dir, fmt.Sprintf("%d.sock", party.Incarnation)), StreamListen: "127.0.0.1:0",
