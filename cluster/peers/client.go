@@ -35,7 +35,7 @@ func (c *Client) Tell(ctx context.Context, member, what string, in, out any) err
 	if err != nil {
 		return err
 	}
-	return c.wire.Call(ctx, at, what, in, out)
+	return c.wire.Tell(ctx, at, what, in, out)
 }
 
 func (c *Client) at(member string) (string, error) {

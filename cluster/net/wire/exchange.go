@@ -1,11 +1,14 @@
 package wire
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -31,6 +34,47 @@ func exchange(peer *http.Client, req *http.Request) response {
 		return response{err: fmt.Errorf("the answer broke off: %w", err)}
 	}
 	return response{status: resp.StatusCode, body: body}
+}
+
+// deliver is an exchange whose handler runs at most once, and which moves to another connection if the first one is dead.
+//
+// A connection can be dead without the client knowing: the member has rebooted, or is closing it because its timeout for the handshake or the
+// first request has expired. So the body is held back until the server answers "100 Continue". No handler runs without the body, which makes
+// any earlier failure safe to retry. A failed dial is not retried.
+func deliver(peer *http.Client, req *http.Request, body []byte) (r response) {
+	req.Header.Set("Expect", "100-continue")
+	for range idleMax + 1 { // every pooled connection, then a new one
+		held := &heldBody{data: bytes.NewReader(body)}
+		attempt := req.Clone(req.Context())
+		attempt.Body, attempt.GetBody = io.NopCloser(held), nil
+		if r = exchange(peer, attempt); r.err == nil || !held.withdraw() || errors.Is(r.err, ErrNotSent) {
+			return r
+		}
+		if req.Context().Err() != nil {
+			break
+		}
+	}
+	return response{err: fmt.Errorf("%w: %w", ErrNotSent, r.err)}
+}
+
+// heldBody is a request body that is either read or withdrawn, never both. net/http may still read a body after its request has failed.
+type heldBody struct {
+	data      io.Reader
+	decided   sync.Once
+	withdrawn bool
+}
+
+func (b *heldBody) Read(p []byte) (int, error) {
+	if b.decided.Do(func() {}); b.withdrawn {
+		return 0, net.ErrClosed
+	}
+	return b.data.Read(p)
+}
+
+// withdraw reports whether nothing has been read. If so, nothing ever will be.
+func (b *heldBody) withdraw() bool {
+	b.decided.Do(func() { b.withdrawn = true })
+	return b.withdrawn
 }
 
 // linger is an exchange that goes on for a while without its caller, if the deadline comes after the request was sent. To break it off would close

@@ -231,7 +231,7 @@ func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 		return
 	}
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, outcastBytesMax)))
-	if err == nil {
+	if err == nil && r.Header.Get("Expect") == "" { // otherwise the client holds the body back
 		_, err = io.Copy(io.Discard, r.Body) // what is left unread would have the answer thrown away
 	}
 	body, merr := json.Marshal(why)

@@ -26,6 +26,8 @@ const (
 	// MaxAnswerBytes bounds an answer. What a host tells of itself grows with its guests, and a member whose answer can't be read counts as
 	// silent.
 	MaxAnswerBytes = 64 << 20
+	// idleMax is the size of the connection pool for each member.
+	idleMax = 4
 )
 
 // RPCError is an error that the other daemon's handler gave.
@@ -187,9 +189,10 @@ func (c *Client) peer(at string) *http.Client {
 				}
 				return conn, nil
 			},
-			MaxIdleConnsPerHost: 4,
-			IdleConnTimeout:     time.Minute,
-			DisableCompression:  true,
+			MaxIdleConnsPerHost:   idleMax,
+			ExpectContinueTimeout: time.Minute,
+			IdleConnTimeout:       time.Minute,
+			DisableCompression:    true,
 		}}
 		c.peers[at] = h
 	}
@@ -211,16 +214,30 @@ func (c *Client) Forget(member string) {
 // Ask is Call for questions, which change nothing at the member: where a kept connection turns out to be dead, the question is put
 // again on another one. An answer that comes too late does not cost the connection.
 func (c *Client) Ask(ctx context.Context, at, name string, in, out any) error {
-	return c.call(ctx, at, name, in, out, true)
+	return c.call(ctx, at, name, in, out, ask)
 }
 
-// Call gives a member an order, in the form of At. An error that wraps ErrNotSent says that it was not reached; an
-// *RPCError is its answer; after any other one nobody knows what it has done.
+// Tell is Call for orders, which must not run twice. At the cost of one more round trip it survives dead connections: see deliver.
+func (c *Client) Tell(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, tell)
+}
+
+// Call sends a member, in the form of At, one request and leaves retries to the caller. An error that wraps ErrNotSent says that it
+// was not reached; an *RPCError is its answer; after any other one nobody knows what it has done.
 func (c *Client) Call(ctx context.Context, at, name string, in, out any) error {
-	return c.call(ctx, at, name, in, out, false)
+	return c.call(ctx, at, name, in, out, once)
 }
 
-func (c *Client) call(ctx context.Context, at, name string, in, out any, question bool) error {
+// callKind selects the retry behavior of Call, Ask or Tell.
+type callKind int
+
+const (
+	once callKind = iota
+	ask
+	tell
+)
+
+func (c *Client) call(ctx context.Context, at, name string, in, out any, kind callKind) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return fmt.Errorf("%w: encode %s: %w", ErrNotSent, name, err)
@@ -238,10 +255,13 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, questio
 		req.Header.Set(originHeader, o.Encode())
 	}
 	var r response
-	if question {
+	switch kind {
+	case ask:
 		req.Header["Idempotency-Key"] = nil // net/http repeats a request with this header, and does not send it where it has no value
 		r = linger(c.peer(at), req, connected.Load)
-	} else {
+	case tell:
+		r = deliver(c.peer(at), req, body)
+	case once:
 		r = exchange(c.peer(at), req)
 	}
 	if err := r.err; err != nil {
