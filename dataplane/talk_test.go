@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,10 +32,10 @@ func TestChangesAreToldTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changed := make(chan struct{}, 1)
-		told := 0
+		var told atomic.Int32
 		began := time.Now()
 		ticks := fencing.NewTicker(func() time.Duration { return time.Since(began) }, statusEvery, "a")
-		go tellChanges(ctx, ticks, changed, func(bool) { told++ })
+		go tellChanges(ctx, ticks, changed, func(bool) { told.Add(1) })
 		for range 12 {
 			select {
 			case changed <- struct{}{}:
@@ -44,19 +45,19 @@ func TestChangesAreToldTogether(t *testing.T) {
 		}
 		time.Sleep(gatherChanges)
 		synctest.Wait()
-		if told != 1 {
-			t.Errorf("%d reports of changes within 12 ms", told)
+		if n := told.Load(); n != 1 {
+			t.Errorf("%d reports of changes within 12 ms", n)
 		}
 		changed <- struct{}{}
 		time.Sleep(gatherChanges + time.Millisecond)
 		synctest.Wait()
-		if told != 2 {
-			t.Errorf("%d reports after a later change", told)
+		if n := told.Load(); n != 2 {
+			t.Errorf("%d reports after a later change", n)
 		}
 		time.Sleep(4 * statusEvery)
 		synctest.Wait()
-		if told < 5 || told > 6 {
-			t.Errorf("%d reports after a second in which nothing has changed", told)
+		if n := told.Load(); n < 5 || n > 6 {
+			t.Errorf("%d reports after a second in which nothing has changed", n)
 		}
 		cancel()
 		synctest.Wait()
