@@ -39,9 +39,8 @@ type scene struct {
 	begun time.Time
 	dir   string
 
-	mu    sync.Mutex
-	asked int
-	log   []string
+	mu  sync.Mutex
+	log []string
 }
 
 func newScene(t *testing.T, s *scene) *scene {
@@ -131,11 +130,8 @@ var losers = []Loser{
 }
 
 func (s *scene) acting(_ context.Context, host string) ([]pact.Party, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.asked++
 	switch {
-	case s.silent, s.falters && s.asked%2 == 0:
+	case s.silent, s.falters && time.Since(s.begun)%time.Second != 0: // by the clock, not by a count: a loser that is added late causes one more request
 		return nil, errors.New("no route")
 	case s.stopsAfter == 0 || time.Since(s.begun) < s.stopsAfter:
 		return []pact.Party{{Host: host, Incarnation: 9}, losers[0].Party}, nil
