@@ -87,6 +87,7 @@ KVM it runs in an emulated host, several times as slow, and names the packages t
 	f.DurationVar(&o.Silence, "silence", 0, "how long a host may be silent before its twin asks (the daemons' default)")
 	f.BoolVar(&o.Twice, "twice", false, "with --fault: twice in a row, each round")
 	f.BoolVar(&o.Load, "load", false, "with --fault: redis-benchmark runs all the time, too")
+	f.BoolVar(&o.Short, "short", false, "without --fault: play a shorter scene (the default in an emulated host)")
 	f.Uint64Var(&o.Seed, "seed", 0, "of all random choices (0: draw one)")
 	f.StringVar(&o.Dir, "dir", "", "where the demo's directory is made (the system's usual place for temporary files)")
 	f.BoolVar(&o.Keep, "keep", false, "leave configurations and logs behind")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -45,8 +46,12 @@ func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%v.\n", why)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "The demo runs in an emulated host, whose clock counts instructions: it takes several times as long as it says.")
+	args := append(slices.Clone(os.Args[1:]), "--"+emulatedFlag+"=false")
+	if !cmd.Flags().Changed("short") {
+		args = append(args, "--short")
+	}
 	err = emulated.Demo{
-		Parts: parts, Args: append(os.Args[1:len(os.Args):len(os.Args)], "--"+emulatedFlag+"=false"), Dir: o.Dir, Keep: o.Keep,
+		Parts: parts, Args: args, Dir: o.Dir, Keep: o.Keep,
 		Out: cmd.OutOrStdout(), Errors: cmd.ErrOrStderr(),
 	}.Run(cmd.Context())
 	var exit *emulator.ExitError

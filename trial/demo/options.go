@@ -65,6 +65,8 @@ type Options struct {
 	Twice  bool   // each round's fault comes again, on the new primary, as soon as the guest is protected again
 	Load   bool   // redis-benchmark runs all the time
 	Seed   uint64 // of all choices; 0 draws one
+	// Short shortens the story for emulated hosts, where each second under load takes many.
+	Short bool
 	// Mode is the guest's.
 	Mode pact.OutputMode
 	// Silence is how long a host may be silent before its twin asks (timeouts.silence), and the daemons' other timeouts fit it;

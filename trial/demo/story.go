@@ -10,9 +10,9 @@ import (
 
 // story is the demo for people: a host dies, its guest doesn't.
 func (r *run) story(ctx context.Context, result *Result) error {
-	r.tell("%d checking clients, each with one TCP connection, and redis-benchmark with 50 more, use the guest all the time", clients)
+	r.tell("%d checking clients, each with one TCP connection, and redis-benchmark with 50 more, use the guest", clients)
 	begin := r.recorder.Now()
-	if err := r.watch(ctx, 5); err != nil {
+	if err := r.watch(ctx, 5, 1); err != nil {
 		return err
 	}
 	result.ProtectedP50Ms = milliseconds(r.recorder.Latency(begin, r.recorder.Now()).P50)
@@ -26,10 +26,16 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	r.afterTakeover = func(ctx context.Context, s *Strike) error {
 		r.tell("host %s has taken over: the first reply came %.1f ms after the power cut, on the connections that were open", s.PrimaryAfter, s.TakeoverMs)
 		begin := r.recorder.Now()
-		if err := r.watch(ctx, 3); err != nil {
+		if err := r.watch(ctx, 3, 1); err != nil {
 			return err
 		}
 		result.SoloP50Ms = milliseconds(r.recorder.Latency(begin, r.recorder.Now()).P50)
+		if r.options.Short && r.load != nil {
+			r.tell("redis-benchmark stops; the checking clients continue")
+			if err := r.load.stop(); err != nil {
+				return err
+			}
+		}
 		r.tell("host %s comes back", victim.Name)
 		return nil
 	}
@@ -40,7 +46,7 @@ func (r *run) story(ctx context.Context, result *Result) error {
 		return err
 	}
 	r.tell("protected again, %.1f s after host %s came back: it holds the copy now", s.ProtectedAgainMs/1000, victim.Name)
-	if err := r.watch(ctx, 3); err != nil {
+	if err := r.watch(ctx, 3, 0); err != nil {
 		return err
 	}
 
@@ -60,7 +66,7 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	}
 	result.SwitchoverGapMs = milliseconds(r.recorder.LongestWait(begin, r.recorder.Now()))
 	r.tell("it runs on %s, its copy is on %s; the longest gap that a client saw: %.1f ms", g.Primary, g.Replica, result.SwitchoverGapMs)
-	if err := r.watch(ctx, 3); err != nil {
+	if err := r.watch(ctx, 3, 0); err != nil {
 		return err
 	}
 	result.Rounds = 1
@@ -68,8 +74,11 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// watch tells once a second what goes on.
-func (r *run) watch(ctx context.Context, seconds int) error {
+// watch tells once a second what goes on, for so many seconds in the full scene and in the short one.
+func (r *run) watch(ctx context.Context, seconds, short int) error {
+	if r.options.Short {
+		seconds = short
+	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	epochs, wire, dirty := r.monitor.totals()
