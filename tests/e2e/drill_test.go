@@ -75,7 +75,9 @@ func TestDrills(t *testing.T) {
 	})
 	d.ownMoment()
 	d.planned()
-	if !testing.Short() { // one emulated processor needs a minute for each fork, and these are six more
+	if testing.Short() {
+		t.Run("comparison", func(t *testing.T) { t.Skip("one emulated processor needs a minute for each of its six forks") })
+	} else {
 		d.compares()
 	}
 	if out, err := d.command("--probe", "command:power-off"); !exits(err, 12) || !strings.Contains(out, "the guest has stopped") {

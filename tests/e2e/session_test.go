@@ -45,8 +45,9 @@ func sessionOfMachines(t *testing.T) bool {
 	code, err := testbed.IsolateArgs(ctx, args, &out)
 	t.Logf("\n%s", &out)
 	if err != nil || code != 0 {
-		t.Errorf("the session ended with %d: %v", code, err)
+		t.Fatalf("the session ended with %d: %v", code, err)
 	}
+	adoptVerdicts(t, out.String())
 	return false
 }
 

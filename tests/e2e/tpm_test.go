@@ -99,7 +99,7 @@ func (s trusting) pollux(wanted bool, line string) string {
 
 func (s trusting) until(what string, is func() bool) {
 	s.t.Helper()
-	for limit := time.Now().Add(patience); !is(); time.Sleep(50 * time.Millisecond) {
+	for limit := time.Now().Add(6 * patience); !is(); time.Sleep(leavingRoom(50 * time.Millisecond)) {
 		if time.Now().After(limit) {
 			s.t.Fatalf("it has not come about that %s", what)
 		}
@@ -202,10 +202,10 @@ func (s trusting) configure(ctx context.Context, host, swtpm string) {
 	})
 }
 
-// A guest's TPM has each of its commands exactly once, whatever happens to the guest, its processes and its swtpm. It is too long for every change.
+// A guest's TPM has each of its commands exactly once, whatever happens to the guest, its processes and its swtpm.
 func TestTPM(t *testing.T) {
-	if _, err := link.FindSWTPM(""); err != nil || os.Getenv("POLLUX_LAB_TEST") == "" {
-		t.Skip("needs lab: make build lab-test LAB_TESTS=./tests/e2e LAB_RUN=TestTPM")
+	if _, err := link.FindSWTPM(""); err != nil {
+		t.Skip("needs swtpm: ", err)
 	}
 	if !session(t) {
 		return
@@ -239,6 +239,10 @@ func TestTPM(t *testing.T) {
 	r = s.goesOn(r, "b")
 	s.pollux(true, "guest switchover g")
 	r = s.goesOn(r, "a")
+	if testing.Short() {
+		t.Run("lifecycle", func(t *testing.T) { t.Skip("one emulated processor is too slow for its resets, snapshots and backups") })
+		return
+	}
 	s.kill("a", 1) // commands fail until it has been switched over
 	s.until("a has another minder", func() bool {
 		all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
