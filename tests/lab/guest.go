@@ -32,7 +32,7 @@ func (c *Cluster) Start(ctx context.Context, name string) error {
 func (c *Cluster) Stop(ctx context.Context, name string, force bool) error {
 	args := []string{"guest", "stop", name, "--wait", c.lab.Long(3 * time.Minute).String()}
 	if force {
-		args = append(args, "--force")
+		args = append(args, "--force", "--yes")
 	}
 	_, err := c.operate(ctx, args...)
 	return err

@@ -15,6 +15,12 @@ func DisklessPostgres(ctx context.Context, cache string, logf func(string, ...an
 	return builder{cache, logf}.diskless(ctx, disklessPostgresRecipe)
 }
 
+// PostgresClient is the tree that DisklessPostgres is taken from. It has psql and pgbench, and no SSH key.
+func PostgresClient(ctx context.Context, cache string, logf func(string, ...any)) (Tree, error) {
+	dir, err := builder{cache, logf}.tree(ctx, disklessPostgresRecipe)
+	return Tree{Dir: dir}, err
+}
+
 // DisklessOrthanc is the DICOM server, built if need be.
 func DisklessOrthanc(ctx context.Context, cache string, logf func(string, ...any)) (Diskless, error) {
 	return builder{cache, logf}.diskless(ctx, disklessOrthancRecipe)

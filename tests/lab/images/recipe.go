@@ -25,8 +25,10 @@ var scripts embed.FS
 type recipe struct {
 	name   string
 	parent *recipe // nil: debootstrap
-	steps  []step
-	env    []string // of its scripts; part of the digest
+	// only, in a recipe without a parent, names the one package that the tree has besides the essential ones. It has no apt, and is quick to build.
+	only  string
+	steps []step
+	env   []string // of its scripts; part of the digest
 }
 
 // step is a script that runs in the tree.
@@ -44,7 +46,7 @@ var (
 	serverRecipe   = &recipe{name: "server", parent: guestRecipe, steps: []step{{script: "server.sh"}, {script: "finish.sh"}}}
 	clientRecipe   = &recipe{name: "client", parent: baseRecipe, steps: []step{{script: "client.sh"}}}
 
-	disklessPostgresRecipe = &recipe{name: "diskless-postgres", parent: clientRecipe, steps: []step{{"diskless-postgres.sh", true}, {script: "diskless.sh"}}}
+	disklessPostgresRecipe = &recipe{name: "diskless-postgres", only: "postgresql-15", steps: []step{{"diskless-postgres.sh", true}, {script: "diskless.sh"}}}
 	disklessOrthancRecipe  = &recipe{name: "diskless-orthanc", parent: baseRecipe, steps: []step{{script: "orthanc.sh"}, {script: "diskless-orthanc.sh"}, {script: "diskless.sh"}}, env: orthancRecipe.env}
 )
 
@@ -61,7 +63,7 @@ func (r *recipe) with(env ...string) *recipe {
 
 // digest names all that goes into the tree, save the state of Debian's archive.
 func (r *recipe) digest() string {
-	parts := []string{treeFormat, suite, mirror, r.name, strings.Join(r.env, "\n")}
+	parts := []string{treeFormat, suite, mirror, r.name + r.only, strings.Join(r.env, "\n")}
 	if r.parent != nil {
 		parts = append(parts, r.parent.digest())
 	}

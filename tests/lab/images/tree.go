@@ -86,6 +86,9 @@ func (b builder) plant(ctx context.Context, r *recipe, dir string) error {
 		}
 		return run(ctx, "cp", "-a", "--reflink=auto", parent+"/.", dir)
 	}
+	if r.only != "" {
+		return run(ctx, "mmdebstrap", "--variant=essential", "--include="+r.only, "--dpkgopt=force-unsafe-io", suite, dir)
+	}
 	packages, err := b.packages()
 	if err != nil {
 		return err

@@ -88,12 +88,16 @@ func (s *stage) startLoad() *load {
 		s.Fatal(err)
 	}
 	l := &load{s: s, run: run, over: make(chan struct{}), changed: make(chan struct{})}
+	scale := "4"
+	if s.options.image == minimalPostgres {
+		scale = "1"
+	}
 	// SIGALRM is how pgbench's own time ends: every client finishes its transaction.
 	l.cmd = s.client.Command(s.Context(), "sh", "-c", `bench=$1; shift
 		"$bench" "$@" & pid=$!
 		(read -r line; kill -ALRM $pid) <&3 &
 		wait $pid`, "sh", "/usr/lib/postgresql/15/bin/pgbench",
-		"-n", "-c", strconv.Itoa(clients), "-j", "1", "-T", "86400", "-P", "1", "-s", "4", "-D", "seq=0", "-D", fmt.Sprint("run=", run), "-f", s.inside("transaction.sql"),
+		"-n", "-c", strconv.Itoa(clients), "-j", "1", "-T", "86400", "-P", "1", "-s", scale, "-D", "seq=0", "-D", fmt.Sprint("run=", run), "-f", s.inside("transaction.sql"),
 		"--log", "--log-prefix="+s.inside(fmt.Sprint("log", run)), s.database())
 	r, w, err := os.Pipe()
 	if err != nil {

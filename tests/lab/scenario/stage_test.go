@@ -34,6 +34,8 @@ var mode = pact.OutputMode(os.Getenv(lab.ModeVariable))
 const (
 	postgres = "postgres"
 	orthanc  = "orthanc"
+	// minimalPostgres has no systemd and no SSH server, and a quarter of the data.
+	minimalPostgres = "minimal-postgres"
 )
 
 // patience bounds a step that nobody waits for without end.
@@ -65,7 +67,7 @@ type stage struct {
 
 // options say what differs between scenarios.
 type options struct {
-	image  string // postgres or orthanc
+	image  string // one of the images above
 	cpus   int
 	memory int // MiB
 	uefi   bool
@@ -121,10 +123,13 @@ func newStage(t *testing.T, o options) *stage {
 		s.explain()
 		s.close()
 	})
-	if fresh {
-		s.build()
-	} else {
+	switch {
+	case !fresh:
 		s.again()
+	case o.image == minimalPostgres:
+		s.buildMinimal()
+	default:
+		s.build()
 	}
 	return s
 }
@@ -211,7 +216,11 @@ func (s *stage) open(wanted lab.Options) {
 	s.Helper()
 	ctx := s.Context()
 	logf := func(format string, a ...any) { s.Logf(format, a...) }
-	tree, err := images.Client(ctx, parts.Cached(""), logf)
+	tools := images.Client
+	if s.options.image == minimalPostgres {
+		tools = images.PostgresClient
+	}
+	tree, err := tools(ctx, parts.Cached(""), logf)
 	s.must("the client's tools are there", err)
 	wanted.Dir = lab.KeptDir(s.T)
 	s.lab, err = lab.Open(ctx, wanted, logf)
@@ -252,7 +261,7 @@ func (s *stage) startGuest() {
 	ip, err := s.cluster.Address(ctx, guestName)
 	s.must("it has its address", err)
 	s.address = ip.String()
-	if s.options.upkeep {
+	if s.options.upkeep || s.options.image == minimalPostgres {
 		s.databaseUp()
 	} else {
 		s.login()
@@ -267,6 +276,9 @@ func (s *stage) makeScratch(tree images.Tree) {
 		s.Fatal(err)
 	}
 	s.scratch = strings.TrimPrefix(dir, tree.Dir)
+	if tree.Key == "" {
+		return
+	}
 	key, err := os.ReadFile(tree.Key)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, "key"), key, 0o600)

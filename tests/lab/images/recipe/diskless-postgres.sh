@@ -27,7 +27,8 @@ $as "$bin/pg_resetwal" /data
 tar -C /data --numeric-owner -cf /data.tar .
 
 cat >/serve <<END
-mkdir /data && mount -t tmpfs -o size=90% data /data && tar -C /data -xf /data.tar && rm /data.tar
+# A guest that has a disk has mounted the database already.
+[ -d /data ] || { mkdir /data && mount -t tmpfs -o size=90% data /data && tar -C /data -xf /data.tar && rm /data.tar; }
 chown -R $(id -u postgres) /data && chmod 700 /data
 exec /usr/bin/$as $bin/postgres -D /data
 END
