@@ -14,7 +14,7 @@ import (
 func TestProfileOfThisHost(t *testing.T) {
 	host, err := HostCPU()
 	if err != nil {
-		t.Skipf("needs a KVM: %v", err)
+		t.Skipf("needs /dev/kvm: %v", err)
 	}
 	p, err := Profile()
 	if err != nil {

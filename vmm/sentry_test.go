@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -113,6 +114,9 @@ func TestSentry(t *testing.T) {
 // breakPage has the kernel take the frame behind a page for broken, as it does when a memory controller says so.
 func breakPage(t *testing.T, page []byte) {
 	t.Helper()
+	if !kvmtest.Emulated() {
+		t.Skip("needs an emulated host: it takes a physical page offline until the next boot")
+	}
 	const present, frameBits = 1 << 63, 1<<55 - 1 // Documentation/admin-guide/mm/pagemap.rst
 	pagemap, err := os.Open("/proc/self/pagemap")
 	if err != nil {

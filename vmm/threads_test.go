@@ -13,7 +13,7 @@ import (
 // A thread that shares a processor with a busy one waits for it, and the kernel says for how long and by what name.
 func TestThreadTimes(t *testing.T) {
 	if _, err := os.Stat("/proc/thread-self/schedstat"); err != nil {
-		t.Skip("this kernel does not tell")
+		t.Skip("needs a kernel with scheduler statistics")
 	}
 	var all, one unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &all); err != nil {

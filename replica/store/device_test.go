@@ -170,7 +170,7 @@ func TestZeroesOnADevice(t *testing.T) {
 			onDevice(t, cfg, loopdev.New(t, 2<<20, sector))
 			d := open(t, cfg).Disks()[0]
 			if !d.zeroes.Load() {
-				t.Skip("needs loop devices that can make a range zero")
+				t.Skip("needs a kernel whose loop devices can make a range zero")
 			}
 			d.zeroes.Store(able)
 			want := bytes.Repeat([]byte{7}, diskBytes)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/pollux-ha/pollux/trial/emulated/control"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
@@ -18,4 +19,10 @@ func Check() error {
 		return errPVM
 	}
 	return kvm.Check()
+}
+
+// Emulated reports whether this machine is one of the lab's emulated hosts, which tests may damage.
+func Emulated() bool {
+	_, err := os.Stat(control.SetupFile)
+	return err == nil
 }

@@ -62,7 +62,7 @@ func awaitSleep(t *testing.T, tid int) {
 	for {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/syscall", tid))
 		if err != nil {
-			t.Skipf("needs to see what a thread does: %v", err)
+			t.Skipf("needs a kernel that shows system calls in /proc: %v", err)
 		}
 		if len(b) > 3 && string(b[:3]) == "34 " {
 			return

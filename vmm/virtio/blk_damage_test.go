@@ -31,7 +31,7 @@ func TestBlkWriteOfDamagedPage(t *testing.T) {
 			}
 		}
 		if err := r.RAM().Poison(int(data / memory.PageSize)); errors.Is(err, memory.ErrNoPoison) {
-			t.Skip(err)
+			t.Skip("needs userfaultfd: ", err)
 		} else if err != nil {
 			t.Fatal(err)
 		}
