@@ -2,6 +2,8 @@
 version: "2"
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
+  disable:
+    - govet # `make vet` runs it
   enable:
     - bodyclose
     - copyloopvar

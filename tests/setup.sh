@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs what the demo or the tests need on a bare Debian machine, and only what is missing.
-# Usage: setup.sh go|demo|bench|test|parts|release|appliance|lab|night|model. Without root it says what to run and fails if the demo can't do without.
+# Usage: setup.sh go|demo|emulator|bench|test|parts|release|appliance|lab|night|model. Without root it says what to run and fails if the demo can't do without.
 set -eu
 
 missing=
@@ -13,6 +13,20 @@ need() { # need COMMAND PACKAGE
 night() {
 	need chromium chromium
 	[ -e /usr/lib/python3/dist-packages/aiosmtpd ] || missing="$missing python3-aiosmtpd"
+}
+
+# An emulated host without disks or networks, as the demo uses it.
+emulator() {
+	need qemu-system-x86_64 qemu-system-x86
+	need busybox busybox-static
+	need xz xz-utils
+	need ldd libc-bin
+	# The emulator of other processors is built from source.
+	case "${POLLUX_LAB_HOST:-amd}" in amd) ;; *)
+		need g++ g++
+		need make make
+		;;
+	esac
 }
 
 case "${1:-}" in
@@ -31,6 +45,10 @@ go)
 	;;
 demo)
 	need redis-benchmark redis-tools
+	;;
+emulator)
+	need redis-benchmark redis-tools
+	emulator
 	;;
 bench)
 	need redis-benchmark redis-tools
@@ -56,6 +74,8 @@ test)
 parts)
 	need prometheus prometheus # has promtool
 	need slapd slapd
+	need fence_dummy fence-agents
+	need redis-server redis-server
 	# Backup programs.
 	need restic restic
 	need nbdcopy libnbd-bin
@@ -110,18 +130,9 @@ appliance)
 	need cpio cpio
 	;;
 lab)
-	need qemu-system-x86_64 qemu-system-x86
+	emulator
 	need qemu-img qemu-utils
-	need busybox busybox-static
-	need xz xz-utils
 	need mke2fs e2fsprogs
-	need ldd libc-bin
-	# The emulator of other processors is built from source.
-	case "${POLLUX_LAB_HOST:-amd}" in amd) ;; *)
-		need g++ g++
-		need make make
-		;;
-	esac
 	# The guest images.
 	need debootstrap debootstrap
 	need mmdebstrap mmdebstrap
@@ -146,7 +157,7 @@ model)
 	[ -e /usr/include/stdlib.h ] || missing="$missing libc6-dev"
 	;;
 *)
-	echo "usage: $0 go|demo|bench|test|parts|release|appliance|lab|night|model" >&2
+	echo "usage: $0 go|demo|emulator|bench|test|parts|release|appliance|lab|night|model" >&2
 	exit 2
 	;;
 esac

@@ -32,18 +32,16 @@ reboot -f
 
 // A guest boots from its own disk: Debian's OVMF finds GRUB, that finds the kernel. What it leaves in a variable of the
 // firmware is there after a reboot, and when the machine is switched on anew with the same file.
-func TestFirmware(t *testing.T) {
-	needTools(t)
-	for _, cpus := range []int{1, 2} {
-		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) { bootFromDisk(t, cpus) })
-	}
-}
+func TestFirmware(t *testing.T) { bootFromDisk(t, 1) }
+
+func TestFirmwareWithTwoCPUs(t *testing.T) { bootFromDisk(t, 2) }
 
 func bootFromDisk(t *testing.T, cpus int) {
+	needTools(t)
 	if _, err := firmware.ReadImage("", ""); err != nil {
 		t.Skipf("needs lab: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	kernel, err := parts.Fetch(ctx, parts.Cloud)
 	if err != nil {

@@ -37,6 +37,10 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 	noError(t, err, os.MkdirAll("/srv", 0o755))
 	noError(t, unix.Mount("tmpfs", "/srv", "tmpfs", 0, "size=4g,mode=755"))
 	noError(t, os.Mkdir(fixtureDir, 0o755), os.WriteFile(testbed.Program, program, 0o755))
+	if _, err := os.Stat("/dev/kvm"); err == nil && !isEmulated() {
+		// The saved guests need the emulated CPU. With KVM hidden, the result does not depend on this machine's.
+		noError(t, unix.Mount("/dev/null", "/dev/kvm", "", unix.MS_BIND, ""))
+	}
 	r := &fixtureRig{network, map[string]*testbed.Machine{}, map[string]*testbed.Task{}}
 	for i, name := range rigMachines {
 		r.machines[name], err = network.AddMachine(name, byte(i+1), testbed.LAN, testbed.Cluster)

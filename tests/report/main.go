@@ -3,10 +3,13 @@
 // line of counts. It fails where a test failed, and where a test was skipped for the want of something
 // that a probe finds on this machine.
 //
-//	report [-found PROBE] [-elsewhere FILE]
+//	report [-found PROBE] [-elsewhere FILE] [-no-skips]
 //
 // With -found the tests ran on another machine, one that has what that probe looks for. -elsewhere adds the tests that
-// were skipped for the want of a KVM to a file, package and name on a line, so that they can run where there is one.
+// were skipped for the want of a KVM or a kernel feature to a file, package and name on a line, so that they can run in an emulated host.
+// With -no-skips any skipped test is a failure.
+//
+// If POLLUX_TEST_RESULTS names a file, every verdict is appended to it, for `suites check`.
 package main
 
 import (
@@ -49,11 +52,13 @@ type report struct {
 	lines          map[key][]string
 	skips          []skip
 	passed, failed int
+	verdicts       []string // action, package and test
 }
 
 func main() {
 	found := flag.String("found", "", "")
 	elsewhere := flag.String("elsewhere", "", "")
+	noSkips := flag.Bool("no-skips", false, "")
 	flag.Parse()
 	r := &report{out: os.Stdout, lines: make(map[key][]string)}
 	ps := probes()
@@ -64,32 +69,36 @@ func main() {
 	}
 	err := r.read(os.Stdin)
 	if err == nil && *elsewhere != "" {
-		err = r.list(*elsewhere, ps)
+		err = appendLines(*elsewhere, r.elsewhere(ps))
+	}
+	if results := os.Getenv("POLLUX_TEST_RESULTS"); err == nil && results != "" {
+		err = appendLines(results, r.verdicts)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "report:", err)
 		os.Exit(1)
 	}
-	if !r.finish(ps) {
+	if !r.finish(ps) || *noSkips && len(r.skips) > 0 {
 		os.Exit(1)
 	}
 }
 
-// list adds those tests to a file that were skipped because there is no KVM here.
-func (r *report) list(path string, ps []probe) error {
+// appendLines uses a single write, because several reports may append to one file at once.
+func appendLines(path string, lines []string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(strings.Join(append(r.elsewhere(ps), ""), "\n"))
+	_, err = f.WriteString(strings.Join(append(lines, ""), "\n"))
 	return errors.Join(err, f.Close())
 }
 
-// elsewhere returns them: a test whose part was skipped runs whole.
+// elsewhere returns the skipped tests that an emulated host can run: a test whose part was skipped runs whole.
 func (r *report) elsewhere(ps []probe) []string {
 	var lines []string
 	for _, s := range r.skips {
-		if !slices.ContainsFunc(ps, func(p probe) bool { return p.name == kvmProbe && p.found != nil && p.speaksOf(s.reason) }) {
+		noKVM := slices.ContainsFunc(ps, func(p probe) bool { return p.name == kvmProbe && p.found != nil && p.speaksOf(s.reason) })
+		if !noKVM && !emulatedHost.speaksOf(s.reason) {
 			continue
 		}
 		whole, _, _ := strings.Cut(s.test, "/")
@@ -125,6 +134,7 @@ func (r *report) take(e event) {
 			r.endPackage(k, e)
 			break
 		}
+		r.verdicts = append(r.verdicts, e.Action+" "+e.Package+" "+e.Test)
 		switch e.Action {
 		case "pass":
 			r.passed++

@@ -29,6 +29,9 @@ func (p probe) speaksOf(reason string) bool {
 // kvmProbe finds a KVM. What needs one can run in the lab instead.
 const kvmProbe = "kvm-own-guests"
 
+// emulatedHost is what an emulated host has besides KVM, whatever this machine's kernel lacks.
+var emulatedHost = probe{needs: []string{"an emulated host", "a kernel", "Linux 6", "userfaultfd", "the memory controller", "root and control groups"}}
+
 func probes() []probe {
 	return []probe{
 		// Every guest of the tests (the ledger, and some of a few instructions) runs on any KVM that

@@ -84,6 +84,24 @@ func TestElsewhere(t *testing.T) {
 	}
 }
 
+func TestMissingKernelFeaturesGoToTheLab(t *testing.T) {
+	r := &report{skips: []skip{
+		{key{"p", "TestVLAN"}, "needs a kernel whose bridges tell VLANs apart"},
+		{key{"p", "TestPoison"}, "needs an emulated host: it destroys a page"},
+		{key{"p", "TestTool"}, "needs iasl"},
+	}}
+	if got := r.elsewhere(nil); !slices.Equal(got, []string{"p TestPoison", "p TestVLAN"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestVerdictsAreRecorded(t *testing.T) {
+	r := &report{out: io.Discard, lines: make(map[key][]string)}
+	if err := r.read(strings.NewReader(run)); err != nil || !slices.Equal(r.verdicts, []string{"pass p TestA", "skip p TestB"}) {
+		t.Errorf("%q, %v", r.verdicts, err)
+	}
+}
+
 func TestFailures(t *testing.T) {
 	for name, input := range map[string]string{
 		"a test":  `{"Action":"output","Package":"p","Test":"T","Output":"boom\n"}` + "\n" + `{"Action":"fail","Package":"p","Test":"T"}`,

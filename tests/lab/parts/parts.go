@@ -50,10 +50,9 @@ func Once(lock string, f func() error) error {
 	return f()
 }
 
-// Tools are the programs that a lab needs, and the Debian packages that have them.
+// Tools are the programs that every emulated host needs, and the Debian packages that have them.
 var Tools = map[string]string{
-	"qemu-system-x86_64": "qemu-system-x86", "qemu-img": "qemu-utils", "busybox": "busybox-static", "xz": "xz-utils",
-	"mke2fs": "e2fsprogs", "apt-get": "apt", "dpkg": "dpkg", "go": "golang",
+	"qemu-system-x86_64": "qemu-system-x86", "busybox": "busybox-static", "xz": "xz-utils", "apt-get": "apt", "dpkg": "dpkg", "go": "golang",
 }
 
 // Check says what is missing on this machine.

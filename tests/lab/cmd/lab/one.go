@@ -26,17 +26,17 @@ var patience = []string{demo.SilenceVariable + "=3s", "POLLUX_E2E_ROUNDS=1"}
 
 // runShell runs a shell command in a host that has pollux and, where this machine has them, the programs of its tests.
 func runShell(ctx context.Context, args []string) error {
-	return runWith(ctx, time.Hour, nil, append([]string{"sh", "-c"}, strings.Join(args, " ")))
+	return runOn(ctx, lab.Lone, patience, time.Hour, append([]string{"sh", "-c"}, strings.Join(args, " ")))
 }
 
 // runDemo runs `pollux demo`.
 func runDemo(ctx context.Context, args []string) error {
 	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it says")
-	return runOn(ctx, lab.LoneCounted, nil, 30*time.Minute, []string{"redis-benchmark"}, append([]string{"pollux", "demo"}, args...))
+	return runOn(ctx, lab.LoneCounted, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
 // programs are what tests and demo use of this machine's.
-var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip"}
+var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
 // countedClock tells people what they are in for.
 const countedClock = "lab: it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
@@ -84,15 +84,11 @@ func withPrograms(ctx context.Context, needed ...string) (map[string]string, err
 	return files, nil
 }
 
-func runWith(ctx context.Context, limit time.Duration, needed, argv []string) error {
-	return runOn(ctx, lab.Lone, patience, limit, needed, argv)
-}
-
 // host is lab.Lone, or one like it.
 type host func(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error
 
-func runOn(ctx context.Context, host host, env []string, limit time.Duration, needed, argv []string) error {
-	files, err := withPrograms(ctx, needed...)
+func runOn(ctx context.Context, host host, env []string, limit time.Duration, argv []string) error {
+	files, err := withPrograms(ctx)
 	if err != nil {
 		return err
 	}
