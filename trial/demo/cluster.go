@@ -44,11 +44,18 @@ type cluster struct {
 	logLevel string
 	timeouts map[string]string
 	patience time.Duration // at least so long for what must come
+	silence  time.Duration // 0: the default timeouts
 	tell     func(format string, a ...any)
 }
 
 // within is the time for what takes at most so long on a real machine.
 func (c *cluster) within(d time.Duration) time.Duration { return max(d, c.patience) }
+
+// pollPause is the pause after a status request that took so long. On an emulated host requests take longer than their interval, and
+// would starve the daemons: there they get a quarter of the time. With the default timeouts, which measurements use, the interval stays.
+func (c *cluster) pollPause(interval, took time.Duration) time.Duration {
+	return max(interval-took, min(3*took, c.silence))
+}
 
 // answerTime bounds one question. A daemon may itself wait for another one that has just died.
 func (c *cluster) answerTime() time.Duration { return max(3*time.Second, c.patience/30) }
@@ -107,6 +114,7 @@ func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (
 // bearSilence has the machines wait so long before they take one for lost. Where silence means so little everything else may
 // take its time as well: voters that stand still for a second elect a new leader each time, and then nobody decides anything.
 func (c *cluster) bearSilence(silence time.Duration) {
+	c.silence = silence
 	raft := max(config.DefaultRaftHeartbeat.D(), silence)
 	for name, d := range map[string]time.Duration{
 		"silence": silence, "stream_heartbeat": min(silence/4, max(25*time.Millisecond, silence/15)),
@@ -308,6 +316,7 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 		return fmt.Sprintf("for %s %s; last answer: %v", n.Name, what, last)
 	})()
 	for {
+		began := time.Now()
 		asked, cancel := context.WithTimeout(ctx, c.answerTime())
 		s, err := n.client().Status(asked)
 		cancel()
@@ -331,7 +340,7 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 			}
 		}
 		select {
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(c.pollPause(50*time.Millisecond, time.Since(began))):
 		case <-ctx.Done():
 			return fmt.Errorf("waited in vain for %s %s: %w (last answer: %w)", n.Name, what, ctx.Err(), last)
 		}

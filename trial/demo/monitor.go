@@ -31,15 +31,13 @@ func newMonitor(c *cluster) *monitor {
 
 // run asks until ctx ends.
 func (m *monitor) run(ctx context.Context) {
-	tick := time.NewTicker(monitorInterval)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		asked := time.Now()
 		if g := m.ask(ctx); g != nil {
 			m.take(g, asked)
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(m.cluster.pollPause(monitorInterval, time.Since(asked))):
 		case <-ctx.Done():
 		}
 	}

@@ -91,3 +91,14 @@ func TestMonitor(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestPollingBacksOffOnASlowHost(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct{ silence, took, want time.Duration }{
+		{0, 2 * ms, 98 * ms}, {0, 300 * ms, 0}, {3000 * ms, 2 * ms, 98 * ms}, {3000 * ms, 300 * ms, 900 * ms}, {3000 * ms, 5000 * ms, 3000 * ms},
+	} {
+		if got := (&cluster{silence: c.silence}).pollPause(100*ms, c.took); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
