@@ -16,9 +16,9 @@ import (
 // exit from the nested guest, as it does for a timer of a machine whose clock counts instructions, that one is delivered too, though
 // interrupts be off: the guest's kernel is in the interrupt's handler and waits for a lock that it holds. Here nothing is noted.
 //
-// One in which that is not found is taken as it is. What the program comes with is linked to its copy, which looks for it there.
+// It also has the patch of acceptBusyTSS. One in which neither is found is taken as it is. What the program comes with is linked to its copy, which looks for it there.
 func injectOnce(program string) (string, error) {
-	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-once")
+	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-patched")
 	to := filepath.Join(own, "usr/bin", filepath.Base(program))
 	err := Once(own+".lock", func() error {
 		if modified(to).Equal(modified(program)) {
@@ -28,7 +28,7 @@ func injectOnce(program string) (string, error) {
 		if err != nil {
 			return err
 		}
-		if !forgetInjected(code) {
+		if injection, tss := forgetInjected(code), acceptBusyTSS(code); !injection && !tss {
 			to = program
 			return nil
 		}
@@ -56,35 +56,46 @@ func notes(code []byte) bool {
 
 // forgetInjected takes out of QEMU's code what notes an interrupt that VMRUN has delivered, and says whether it was there.
 func forgetInjected(program []byte) bool {
-	f, err := elf.NewFile(bytes.NewReader(program))
-	if err != nil {
-		return false
-	}
-	symbols, err := f.DynamicSymbols()
-	if err != nil {
-		return false
-	}
-	named := make(map[string]elf.Symbol)
-	for _, s := range symbols {
-		named[s.Name] = s
-	}
-	vmrun, deliver := named["helper_vmrun"], named["do_interrupt_x86_hardirq"]
-	if vmrun.Size == 0 || deliver.Value == 0 || int(vmrun.Section) >= len(f.Sections) {
-		return false
-	}
-	section := f.Sections[vmrun.Section]
-	code := program[section.Offset+vmrun.Value-section.Addr:][:vmrun.Size]
+	code, vmrun := exportedFunction(program, "helper_vmrun")
+	_, deliver := exportedFunction(program, "do_interrupt_x86_hardirq")
 	last := -1
 	for i := range len(code) - 5 {
 		const call = 0xe8
 		if notes(code[i:]) {
 			last = i
 		}
-		next := vmrun.Value + uint64(i) + 5
-		if last >= 0 && i-last < 64 && code[i] == call && next+uint64(int32(binary.LittleEndian.Uint32(code[i+1:]))) == deliver.Value {
+		next := vmrun + uint64(i) + 5
+		if last >= 0 && i-last < 64 && code[i] == call && next+uint64(int32(binary.LittleEndian.Uint32(code[i+1:]))) == deliver {
 			copy(code[last:], []byte{0x66, 0x0f, 0x1f, 0x44, 0, 0}) // the first of the three becomes a nop of its length
 			return true
 		}
 	}
 	return false
+}
+
+// acceptBusyTSS makes QEMU's I/O permission check ignore the busy bit of the TSS, and reports whether the check was found.
+// KVM sets that bit in saved state (svm_get_segment), and QEMU accepts only type 9. So port I/O from user mode faults in a restored guest.
+func acceptBusyTSS(program []byte) bool {
+	code, _ := exportedFunction(program, "helper_check_io")
+	at := bytes.Index(code, []byte{0x83, 0xe0, 0x0f, 0x83, 0xf8, 0x09}) // and $0xf,%eax; cmp $9,%eax
+	if at >= 0 {
+		code[at+2] = 0x0d
+	}
+	return at >= 0
+}
+
+// exportedFunction returns the part of an ELF program that is this function, and its address. Both are zero if there is none.
+func exportedFunction(program []byte, name string) (code []byte, address uint64) {
+	f, err := elf.NewFile(bytes.NewReader(program))
+	if err != nil {
+		return nil, 0
+	}
+	symbols, _ := f.DynamicSymbols() // a static program has none
+	for _, s := range symbols {
+		if s.Name == name && s.Size > 0 && int(s.Section) < len(f.Sections) {
+			section := f.Sections[s.Section]
+			return program[section.Offset+s.Value-section.Addr:][:s.Size], s.Value
+		}
+	}
+	return nil, 0
 }

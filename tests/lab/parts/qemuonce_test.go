@@ -16,7 +16,7 @@ func TestNotes(t *testing.T) {
 		t.Error("what notes an event is not found, or something else is taken for it")
 	}
 	other := []byte("\x7fELF, and nothing more")
-	if was := bytes.Clone(other); forgetInjected(other) || !bytes.Equal(was, other) {
+	if was := bytes.Clone(other); forgetInjected(other) || acceptBusyTSS(other) || !bytes.Equal(was, other) {
 		t.Error("something else is taken for QEMU")
 	}
 }
