@@ -65,6 +65,7 @@ test)
 	need gcc gcc        # the race detector, and the ledger's image
 	need ld binutils
 	need iasl acpica-tools
+	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
 	need swtpm swtpm
 	need nbdcopy libnbd-bin
 	need qemu-img qemu-utils
