@@ -177,7 +177,11 @@ func runTest(ctx context.Context, args []string) error {
 			say("lab: %v", err) // its tests say that they need it
 		}
 	}
-	return lab.Lone(ctx, files, say, func(m *emulator.Machine) error {
+	start := lab.Lone
+	if os.Getenv("POLLUX_LAB_COUNTED") != "" {
+		start = lab.LoneCounted
+	}
+	return start(ctx, files, say, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "mkdir", "-p", dir); err != nil {
 			return err
 		}
