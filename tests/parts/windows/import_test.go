@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/tests/parts"
+	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
 const program = "../../../bin/pollux"
@@ -371,6 +372,9 @@ scsi0:1.fileName = "data.vmdk"
 	}
 	if said, _ := move(medium, "--dry-run", "-o", "json"); !strings.Contains(said, `"hyperv": true`) || !strings.Contains(said, `"clock": "localtime"`) {
 		t.Errorf("the guest would be none for Windows: %s", said)
+	}
+	if err := kvm.Check(); err != nil {
+		t.Skipf("needs /dev/kvm, to choose the guest's CPU: %v", err)
 	}
 	const anyHost = "--os=other" // not every KVM has Hyper-V's interface
 	said, code := move(iso(t, "2k22"), anyHost)
