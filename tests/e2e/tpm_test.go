@@ -239,8 +239,8 @@ func TestTPM(t *testing.T) {
 	r = s.goesOn(r, "b")
 	s.pollux(true, "guest switchover g")
 	r = s.goesOn(r, "a")
-	if testing.Short() {
-		t.Run("lifecycle", func(t *testing.T) { t.Skip("one emulated processor is too slow for its resets, snapshots and backups") })
+	if os.Getenv("POLLUX_LAB_TEST") == "" {
+		t.Run("lifecycle", func(t *testing.T) { t.Skip("resets, snapshots and backups run in `make release-check`") })
 		return
 	}
 	s.kill("a", 1) // commands fail until it has been switched over
