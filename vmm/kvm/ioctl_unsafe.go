@@ -1,10 +1,6 @@
 package kvm
 
-import (
-	"unsafe"
-
-	"golang.org/x/sys/unix"
-)
+import "unsafe"
 
 // ioctl numbers, from include/uapi/linux/kvm.h for x86-64.
 const (
@@ -72,34 +68,5 @@ const (
 	ioGetDeviceAttr          = 0x4018aee2
 	ioHasDeviceAttr          = 0x4018aee3
 )
-
-// ioctl calls with an integer argument. EINTR is tried again: none of the calls that come here
-// wait for the guest.
-func ioctl(fd int, req, arg uintptr) (int, error) {
-	for {
-		r, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), req, arg)
-		switch e {
-		case 0:
-			return int(r), nil
-		case unix.EINTR:
-		default:
-			return 0, e
-		}
-	}
-}
-
-// ioctlPtr calls with a structure, which the kernel may change.
-func ioctlPtr[T any](fd int, req uintptr, arg *T) (int, error) {
-	for {
-		r, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), req, uintptr(unsafe.Pointer(arg)))
-		switch e {
-		case 0:
-			return int(r), nil
-		case unix.EINTR:
-		default:
-			return 0, e
-		}
-	}
-}
 
 func addressOf(b []byte) uint64 { return uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) }

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 	"unsafe"
-
-	"golang.org/x/sys/unix"
 )
 
 func runOf(mem []byte) *run { return (*run)(unsafe.Pointer(unsafe.SliceData(mem))) }
@@ -14,12 +12,7 @@ func runOf(mem []byte) *run { return (*run)(unsafe.Pointer(unsafe.SliceData(mem)
 // SetImmediateExit; EAGAIN: the vCPU has got its start-up message, run it again. It is a plain
 // blocking system call, so Go's scheduler lends the processor to others meanwhile. BusError tells of damaged memory that
 // the thread has met; the thread must not block SIGBUS.
-func (c *VCPU) Run() error {
-	if e := guardedCall(c.bus, unix.SYS_IOCTL, uintptr(c.fd), ioRun, 0); e != 0 {
-		return e
-	}
-	return nil
-}
+func (c *VCPU) Run() error { return c.enter() }
 
 // BusError is the memory error that the last Run has met, if it has: in the guest's memory or in any other of this process.
 func (c *VCPU) BusError() (BusError, bool) { return c.bus.take() }

@@ -19,7 +19,7 @@ type System struct{ fd int }
 
 // Open opens /dev/kvm. Its errors tell an operator what to do.
 func Open() (*System, error) {
-	fd, err := unix.Open(Path, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	fd, err := openDevice()
 	switch {
 	case err == nil:
 		return &System{fd}, nil
@@ -33,7 +33,7 @@ func Open() (*System, error) {
 }
 
 // Close closes /dev/kvm; machines made from it live on.
-func (s *System) Close() error { return unix.Close(s.fd) }
+func (s *System) Close() error { return closeDescriptor(s.fd) }
 
 // APIVersion asks for KVM's API version (api.rst, 4.1).
 func (s *System) APIVersion() (int, error) { return ioctl(s.fd, ioGetAPIVersion, 0) }

@@ -29,7 +29,7 @@ func (v *VM) CreateVCPU(id int) (*VCPU, error) {
 	unix.CloseOnExec(fd)
 	mem, err := unix.Mmap(fd, 0, v.runSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
-		unix.Close(fd)
+		_ = closeDescriptor(fd)
 		return nil, fmt.Errorf("map the kvm_run structure of vCPU %d: %w", id, err)
 	}
 	c := &VCPU{fd: fd, id: id, mem: mem, run: runOf(mem), bus: new(busError)}
@@ -48,7 +48,7 @@ func (c *VCPU) Close() error {
 		err = errors.Join(err, unix.Munmap(c.ring.mem))
 	}
 	c.mem, c.run, c.ring = nil, nil, nil
-	return errors.Join(err, unix.Close(c.fd))
+	return errors.Join(err, closeDescriptor(c.fd))
 }
 
 // ID is its number.

@@ -29,7 +29,7 @@ func (s *System) CreateVM() (*VM, error) {
 }
 
 // Close gives the machine back. Its vCPUs must be closed, too, before its memory is freed.
-func (v *VM) Close() error { return unix.Close(v.fd) }
+func (v *VM) Close() error { return closeDescriptor(v.fd) }
 
 // Extension is System.Extension for this machine.
 func (v *VM) Extension(c Cap) int { return extension(v.fd, c) }
