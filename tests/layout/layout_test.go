@@ -112,6 +112,12 @@ func TestTheProductNeedsNoTest(t *testing.T) {
 	}
 }
 
+func TestTheProgramHasNoSimulatedKVM(t *testing.T) {
+	if deps := list(t)[module+"cmd/pollux"].Deps; !slices.Contains(deps, module+"vmm/kvm") || slices.Contains(deps, module+"vmm/kvm/sim") {
+		t.Error("without -tags simkvm, cmd/pollux must depend on vmm/kvm and not on vmm/kvm/sim")
+	}
+}
+
 // The decisions are pure: no I/O, no clock, no goroutines, no chance.
 func TestCoresArePure(t *testing.T) {
 	cores := []string{"appliance/plan", "cluster/pact", "cluster/pact/board", "cluster/judge/health", "cluster/judge/maintenance", "cluster/judge/move", "cluster/judge/placement", "cluster/judge/series", "cluster/judge/diagnosis", "cluster/host/keeper/plan", "cluster/judge/diagnosis", "lockstep/core", "lockstep/epochs", "lockstep/flows", "lockstep/links", "lockstep/outbox", "lockstep/pace", "replica/core", "vmm/cpu", "vmm/cpu/profile"}
