@@ -190,7 +190,7 @@ func systemDisk(t *testing.T, kernel *parts.Kernel, script string, modules ...st
 	if err := parts.WriteGuestInit(kernel, initrd, script, nil, append(modules, "efivarfs")...); err != nil {
 		t.Fatal(err)
 	}
-	config := "search --no-floppy --file --set=root /vmlinuz\nlinux /vmlinuz " + parts.GuestCmdline + "\ninitrd /initrd\nboot\n"
+	config := "search --no-floppy --file --set=root /vmlinuz\nlinux /vmlinuz " + parts.GuestCmdline + parts.QuickBoot + "\ninitrd /initrd\nboot\n"
 	if err := os.WriteFile(menu, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -141,7 +141,7 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		CPUs: h.options.CPUs, MemoryMiB: h.options.MemoryMiB,
 		Console:  filepath.Join(h.Dir, "console"),
 		Disks:    []emulator.Disk{{File: h.disk(), Format: h.make.DiskFormat(), Serial: "data"}},
-		Switches: h.lab.switches,
+		Switches: h.lab.switches, Batch: true,
 	}
 	if h.lab.options.Counted {
 		spec.Counted, spec.Shift = true, 2

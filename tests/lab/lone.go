@@ -23,17 +23,27 @@ func Lone(ctx context.Context, files map[string]string, logf func(format string,
 
 // LoneForFirmware is Lone for guests that boot through UEFI firmware.
 func LoneForFirmware(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
-	return lone(ctx, parts.Host{Files: files, CalmKVM: true}, emulator.Spec{}, logf, use)
+	return lone(ctx, parts.Host{Files: files, CalmKVM: true}, emulator.Spec{Batch: true}, logf, use)
 }
 
 // LoneWith is Lone with modules for the host's kernel besides those that Pollux needs.
 func LoneWith(ctx context.Context, modules []string, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
-	return lone(ctx, parts.Host{Files: files, Modules: modules}, emulator.Spec{}, logf, use)
+	return lone(ctx, parts.Host{Files: files, Modules: modules}, emulator.Spec{Batch: true}, logf, use)
 }
 
 // LoneCounted is Lone with a clock that counts instructions (emulator.Spec), to measure with, and a kernel that can make a line longer.
 func LoneCounted(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
 	return lone(ctx, parts.Host{Files: files, Modules: []string{"sch_netem"}}, emulator.Spec{Counted: true}, logf, use)
+}
+
+// LoneBatch is Lone with emulator.Spec.Counted and Batch, for tests that must not time out on a slow machine.
+func LoneBatch(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
+	return lone(ctx, parts.Host{Files: files}, emulator.Spec{Counted: true, Batch: true}, logf, use)
+}
+
+// LoneSlow is LoneBatch with 4 ns for each instruction, for tests with long timeouts. While they wait, a busy guest costs a quarter as much.
+func LoneSlow(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
+	return lone(ctx, parts.Host{Files: files}, emulator.Spec{Counted: true, Batch: true, Shift: 2}, logf, use)
 }
 
 // LoneCountedWith is LoneCounted with so much memory, and a raw disk that is only read: /dev/vda.

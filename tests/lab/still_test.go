@@ -40,10 +40,10 @@ func TestGuestAnswersWhileItBecomesProtected(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, progress bytes.Buffer
-	err = LoneCounted(ctx, map[string]string{"/bin/pollux": pollux, "/kernel": kernel.Image, "/guest.cpio": initrd}, t.Logf, func(m *emulator.Machine) error {
+	err = LoneBatch(ctx, map[string]string{"/bin/pollux": pollux, "/kernel": kernel.Image, "/guest.cpio": initrd}, t.Logf, func(m *emulator.Machine) error {
 		return m.Run(ctx, emulator.Command{
 			Argv: []string{"pollux", "bench", "--only", "P6/1G", "--quick", "-o", "json",
-				"--kernel", "/kernel", "--initrd", "/guest.cpio", "--cmdline", parts.GuestCmdline},
+				"--kernel", "/kernel", "--initrd", "/guest.cpio", "--cmdline", parts.GuestCmdline + parts.QuickBoot},
 			Stdin: strings.NewReader(""), Stdout: &out, Stderr: &progress,
 		})
 	})

@@ -104,7 +104,7 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 
 // ofStock are the options that make a guest of the files of stock or scripted.
 func ofStock(create ...string) []string {
-	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", Processor("").GuestCmdline()}, create...)
+	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", Processor("").GuestCmdline() + parts.QuickBoot}, create...)
 }
 
 // stock are the files of a guest with a stock kernel in which the probe runs. rest is how many times as long as usual it pauses.

@@ -51,7 +51,7 @@ func upgradeWith(t *testing.T, files map[string]string, args ...string) {
 		t.Fatal(err)
 	}
 	files["/bin/halfway"], files["/bin/pollux-before"], files["/bin/pollux"] = halfway, before.Pollux(t), now.Pollux(t)
-	err = LoneCounted(ctx, files, t.Logf, func(m *emulator.Machine) error {
+	err = LoneBatch(ctx, files, t.Logf, func(m *emulator.Machine) error {
 		err := m.Run(ctx, emulator.Command{
 			Argv:   append([]string{"halfway", "--before", "/bin/pollux-before", "--now", "/bin/pollux", "--logs", "/logs"}, args...),
 			Stdout: os.Stderr, Stderr: os.Stderr,

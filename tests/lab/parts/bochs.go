@@ -36,7 +36,7 @@ var bochsTools = map[string]string{"g++": "g++", "make": "make", "tar": "tar", "
 
 // FetchBochs builds Bochs from Debian's source package, without the faults that KVM meets, unless the cache has it.
 func FetchBochs(ctx context.Context) (Bochs, error) {
-	dir := Cached(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsMends)))) // one that lacks a mend is built anew
+	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsMends)))) // one that lacks a mend is built anew
 	b := Bochs{Program: dir + "/bochs", BIOS: dir + "/BIOS-bochs-latest"}
 	err := Once(dir+".lock", func() error {
 		if _, err := os.Stat(b.Program); err == nil {

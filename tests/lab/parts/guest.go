@@ -22,6 +22,9 @@ const PlainCmdline = "console=ttyS0 quiet panic=-1"
 // guest's XSETBV to KVM, which then has a wrong idea of the guest's extended state; real CPUs do.
 const GuestCmdline = PlainCmdline + " noxsave"
 
+// QuickBoot, added to a guest's command line, turns off kernel features that are expensive to emulate.
+const QuickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
+
 // WriteGuest makes the initial RAM disk of a small guest: busybox, the modules, an address on eth0, and then this program
 // of the working tree. The address is the one that the kernel's command line names (address=), or comes by DHCP.
 func WriteGuest(ctx context.Context, k *Kernel, file, program string, args ...string) error {

@@ -1,5 +1,5 @@
 // Package parts makes what lab machines are built from: kernels, initial RAM disks, data disks, programs.
-// Everything lies in .cache/lab of the working tree and is made once.
+// Each is made once, and kept in .cache/lab of the working tree or in the user's cache directory.
 package parts
 
 import (
@@ -33,6 +33,16 @@ func Root() string {
 
 // Cached is the path of something in the cache.
 func Cached(name string) string { return filepath.Join(Root(), ".cache", "lab", name) }
+
+// Shared is Cached for what takes minutes to build from Debian's packages. All working trees share it, so its name must include a digest of
+// its recipe.
+func Shared(name string) string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return Cached(name)
+	}
+	return filepath.Join(dir, "pollux", name)
+}
 
 // Once runs f while no other process does so with this lock file.
 func Once(lock string, f func() error) error {

@@ -180,7 +180,7 @@ func TestMovesIn(t *testing.T) {
 		s.close()
 	})
 	ctx := t.Context()
-	image, err := images.Server(ctx, parts.Cached(""), t.Logf)
+	image, err := images.Server(ctx, parts.Shared(""), t.Logf)
 	s.must("the machine's disk is there", err)
 	dir := t.TempDir()
 	records := filepath.Join(dir, "records.raw")

@@ -39,7 +39,7 @@ func (s *stage) buildMinimal() {
 	const diskSize = "160M"
 	ctx, dir, root := s.Context(), s.TempDir(), s.TempDir()
 	initrd, disk := filepath.Join(dir, "initrd"), filepath.Join(dir, "disk")
-	files, err := images.DisklessPostgres(ctx, parts.Cached(""), s.Logf)
+	files, err := images.DisklessPostgres(ctx, parts.Shared(""), s.Logf)
 	s.must("the server's files are built", err)
 	s.must("they are copied", os.CopyFS(root, os.DirFS(filepath.Dir(files["/serve"]))))
 	s.must("the database is unpacked", errors.Join(os.Remove(root+"/data.tar"), os.Mkdir(root+"/data", 0o700),
@@ -60,7 +60,7 @@ mkdir /disk && mount -t ext4 -o noatime /dev/vda /disk && ln -s /disk/* / && sh 
 		Counted: true, Settings: map[string]any{"timeouts": upkeepSettings["timeouts"]},
 	})
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, "--memory", fmt.Sprintf("%dM", s.options.memory), "--disk", "size="+diskSize, "--net", "bridge=lan",
-		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+quickBoot))
+		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot))
 	b := s.lab.Host("b")
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()

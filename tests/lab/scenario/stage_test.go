@@ -44,9 +44,6 @@ const patience = 10 * time.Minute
 // patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
 const patientBoot = " systemd.default_timeout_start_sec=30min"
 
-// quickBoot spares a guest that boots many times some work that costs an emulator dear.
-const quickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
-
 // stage is two lab hosts and a witness with one protected guest, and a client machine with Debian's tools.
 type stage struct {
 	*testing.T
@@ -165,7 +162,7 @@ func (s *stage) build() {
 	logf := func(format string, a ...any) { s.Logf(format, a...) }
 	build := map[string]func(context.Context, string, func(string, ...any)) (images.Image, error){postgres: images.Postgres, orthanc: images.Orthanc}[o.image]
 	var err error
-	s.image, err = build(ctx, parts.Cached(""), logf)
+	s.image, err = build(ctx, parts.Shared(""), logf)
 	s.must("the image is there", err)
 	// Both copies begin with the image, as an operator would do it who has put it on both hosts.
 	disk := map[string]string{"pollux/guests/" + guestName + "/disk0.raw": s.image.Disk}
@@ -187,7 +184,7 @@ func (s *stage) build() {
 	} else {
 		line := s.image.Cmdline + patientBoot
 		if o.upkeep {
-			line += quickBoot
+			line += parts.QuickBoot
 		}
 		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", line)
 	}
@@ -220,7 +217,7 @@ func (s *stage) open(wanted lab.Options) {
 	if s.options.image == minimalPostgres {
 		tools = images.PostgresClient
 	}
-	tree, err := tools(ctx, parts.Cached(""), logf)
+	tree, err := tools(ctx, parts.Shared(""), logf)
 	s.must("the client's tools are there", err)
 	wanted.Dir = lab.KeptDir(s.T)
 	s.lab, err = lab.Open(ctx, wanted, logf)

@@ -3,6 +3,7 @@ package packages
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	labparts "github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 // machine is a Debian with systemd, in a container without a network.
@@ -21,15 +24,17 @@ type machine struct {
 // debian is the tree of such a machine, as an archive that is made once.
 func debian(t *testing.T) string {
 	t.Helper()
-	archive := filepath.Join(root(t), ".cache", "parts", "debian-12.tar")
+	recipe := []string{"--variant=minbase", "--include=systemd-sysv,dbus,iproute2,procps,needrestart", "bookworm"}
+	archive := labparts.Shared(fmt.Sprintf("debian-%08x.tar", crc32.ChecksumIEEE(fmt.Append(nil, recipe))))
 	if _, err := os.Stat(archive); err == nil {
 		return archive
 	}
 	if err := os.MkdirAll(filepath.Dir(archive), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	made := filepath.Join(t.TempDir(), "debian.tar")
-	output(t, exec.Command("mmdebstrap", "--variant=minbase", "--include=systemd-sysv,dbus,iproute2,procps,needrestart", "bookworm", made))
+	made := fmt.Sprintf("%s.%d.tar", archive, os.Getpid()) // on the same file system, so that the rename is atomic
+	defer os.Remove(made)
+	output(t, exec.Command("mmdebstrap", append(recipe, made)...))
 	output(t, exec.Command("mv", made, archive))
 	return archive
 }

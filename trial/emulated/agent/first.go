@@ -56,6 +56,9 @@ func first() {
 			fmt.Printf("agent: install busybox: %v: %s\n", err, out)
 		}
 	}
+	if err := scheduleInBatches(); err != nil {
+		fmt.Println("agent: batch scheduling:", err)
+	}
 	child, err := os.StartProcess("/proc/self/exe", os.Args, &os.ProcAttr{
 		Env: os.Environ(), Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 	})

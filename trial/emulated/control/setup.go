@@ -3,6 +3,9 @@ package control
 // SetupFile holds a Setup, in an emulated host.
 const SetupFile = "/host.json"
 
+// BatchVariable, if process 1 has it, makes the host avoid context switches.
+const BatchVariable = "POLLUX_BATCH"
+
 // SeedBytes is the length of Setup.Seed: as much as Linux's random number generator holds.
 const SeedBytes = 32
 

@@ -38,6 +38,8 @@ type Spec struct {
 	Counted bool
 	// Shift has QEMU count 1<<Shift nanoseconds for an instruction.
 	Shift int
+	// Batch tunes a QEMU machine for throughput, at the cost of some milliseconds of latency. Benchmarks don't use it.
+	Batch bool
 	// Arguments are those of the machine's first program.
 	Arguments []string
 	// Switches is the network namespace in which the cards' taps are; nil: there are none.
@@ -126,6 +128,8 @@ func Begin(cmd *exec.Cmd) error {
 	const lowest = 1                                      // as the kernel tells it, for a niceness of 19
 	priority, _ := unix.Getpriority(unix.PRIO_PROCESS, 0) // a process may ask for its own
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: priority != lowest}
+	// Huge pages for the emulator's heap, where its lookup tables are.
+	cmd.Env = append(cmd.Environ(), "GLIBC_TUNABLES=glibc.malloc.hugetlb=1")
 	failed := make(chan error, 1)
 	starter() <- func() { failed <- cmd.Start() }
 	return <-failed

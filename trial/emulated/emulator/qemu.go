@@ -46,13 +46,17 @@ func (q QEMU) Major(ctx context.Context) (int, error) {
 }
 
 // cmdline is the machine's kernel command line.
-const cmdline = "console=ttyS0 panic=-1 mitigations=off quiet transparent_hugepage=always rdinit=/init"
+const cmdline = "console=ttyS0 panic=-1 mitigations=off cryptomgr.notests quiet transparent_hugepage=always rdinit=/init"
 
 // ticking is for machines whose clock does not count. With SVM guests QEMU (7.2; nobody has looked at later ones) now and then leaves a
 // CPU halted although an interrupt is pending in its LAPIC, and the machine would sleep for ever: a tick that comes again by itself wakes
 // it. Precise timers would also cost it more time than it has: each is an exit from the nested guest. Where that is not counted
 // they matter: without them every short wait of a program's takes 4 ms.
 const ticking = " nohz=off highres=off"
+
+// batch is for Spec.Batch. It turns off kernel hardening, and the kernel passes the last two words to process 1 as variables.
+const batch = " init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off audit=0 preempt=none GOGC=400 " +
+	control.BatchVariable + "=1"
 
 // Drivers is described at Make.
 func (QEMU) Drivers(Spec) []string {
@@ -120,6 +124,9 @@ func (q QEMU) arguments(s Spec) []string {
 	line := cmdline
 	if !s.Counted {
 		line += ticking
+	}
+	if s.Batch {
+		line += batch
 	}
 	if len(s.Arguments) > 0 {
 		line += " -- " + strings.Join(s.Arguments, " ")

@@ -32,7 +32,11 @@ func runShell(ctx context.Context, args []string) error {
 // runDemo runs `pollux demo`.
 func runDemo(ctx context.Context, args []string) error {
 	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it says")
-	return runOn(ctx, lab.LoneCounted, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
+	start := lab.LoneCounted
+	if slices.Contains(args, "--silence") { // the default timeouts need precise timers
+		start = lab.LoneBatch
+	}
+	return runOn(ctx, start, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
 // programs are what tests and demo use of this machine's.
@@ -178,8 +182,9 @@ func runTest(ctx context.Context, args []string) error {
 		}
 	}
 	start := lab.Lone
-	if os.Getenv("POLLUX_LAB_COUNTED") != "" {
-		start = lab.LoneCounted
+	// In real time, the daemons of a whole cluster leave a slow host no time for the guest.
+	if os.Getenv("POLLUX_LAB_COUNTED") != "" || dir == filepath.Join(parts.Root(), "tests", "e2e") {
+		start = lab.LoneSlow
 	}
 	return start(ctx, files, say, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "mkdir", "-p", dir); err != nil {

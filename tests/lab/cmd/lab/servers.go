@@ -26,7 +26,7 @@ func runServers(ctx context.Context, args []string) error {
 	if args[0] == loads.Orthanc {
 		build = images.Orthanc
 	}
-	image, err := build(ctx, parts.Cached(""), say)
+	image, err := build(ctx, parts.Shared(""), say)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ var clients = map[string][]string{
 
 // addClients adds a server's clients and more programs of their Debian tree, with their libraries, and what DICOM's tools read.
 func addClients(ctx context.Context, files map[string]string, server string, more ...string) error {
-	tools, err := images.Client(ctx, parts.Cached(""), say)
+	tools, err := images.Client(ctx, parts.Shared(""), say)
 	if err != nil {
 		return err
 	}
