@@ -1,4 +1,4 @@
-# The linter's rules. Version pinned in the Makefile; `make lint` builds it once into .cache/bin.
+# The linter's rules. Version pinned in the Makefile; `make lint` builds it once.
 version: "2"
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

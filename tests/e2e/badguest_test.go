@@ -112,6 +112,7 @@ func TestGuestsThatDontFit(t *testing.T) {
 
 // Hosts on which no guest can run say why, and what to do.
 func TestNoKVM(t *testing.T) {
+	needRealKVM(t, "it is taken away here")
 	needRoot(t, "to take /dev/kvm away")
 	if _, err := os.Stat("/dev/kvm"); err != nil {
 		t.Skip("needs /dev/kvm: it is taken away here")

@@ -27,6 +27,7 @@ func init() { os.Setenv(demo.StrictVariable, "1") }
 
 // The processes that hold guests are shut in, on both hosts, and can't reach another guest's disk.
 func TestProcessesAreConfined(t *testing.T) {
+	needRealKVM(t, "the seccomp filter must allow its ioctls")
 	if !session(t) {
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -25,14 +24,7 @@ func program(t *testing.T) string {
 	if err := demo.Preflight(); err != nil {
 		t.Skipf("needs /dev/kvm, network namespaces and redis-tools: %v", err)
 	}
-	path, err := filepath.Abs("../../bin/pollux")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(path); err != nil {
-		t.Skip("needs bin/pollux: make build")
-	}
-	return path
+	return builtProgram(t)
 }
 
 // play runs a demo and returns its result.

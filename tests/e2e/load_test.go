@@ -17,6 +17,7 @@ import (
 
 // What Pollux says that a real guest has taken is what the kernel and the guest's client have counted, also after a switchover.
 func TestLoadIsTrue(t *testing.T) {
+	needRealKVM(t, "the kernel accounts for guest time")
 	if !session(t) {
 		return
 	}

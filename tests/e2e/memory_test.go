@@ -21,6 +21,7 @@ func needsPoison(t *testing.T) {
 // An operator damages pages of a protected guest's memory. It goes on where it is with what its replica has; a page
 // that its replica does not have moves it there. No connection ends, and what was acknowledged stays.
 func TestMemoryErrors(t *testing.T) {
+	needRealKVM(t, "it reports damaged pages")
 	needsPoison(t)
 	if !session(t) {
 		return

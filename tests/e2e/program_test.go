@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
 // patience bounds what takes moments, on a machine that is out of breath.
@@ -37,6 +39,14 @@ func needRoot(t *testing.T, what string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: " + what)
+	}
+}
+
+// needRealKVM sends a test that depends on the kernel's KVM from the simulated one to an emulated host.
+func needRealKVM(t *testing.T, why string) {
+	t.Helper()
+	if kvm.Simulated {
+		t.Skip("needs /dev/kvm: " + why)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
 // Debian's redis-benchmark and redis-cli, unmodified, are users of a protected guest.
@@ -40,7 +42,7 @@ func TestRedisTools(t *testing.T) {
 		return out.String()
 	}
 	requests := "100000"
-	if testing.Short() {
+	if testing.Short() || kvm.Simulated {
 		requests = "2000"
 	}
 	out := use("redis-benchmark", "-t", "set,get,incr", "-n", requests, "-c", "50", "--csv")

@@ -204,6 +204,7 @@ func (s trusting) configure(ctx context.Context, host, swtpm string) {
 
 // A guest's TPM has each of its commands exactly once, whatever happens to the guest, its processes and its swtpm.
 func TestTPM(t *testing.T) {
+	needRealKVM(t, "the guest is firmware")
 	if _, err := link.FindSWTPM(""); err != nil {
 		t.Skip("needs swtpm: ", err)
 	}

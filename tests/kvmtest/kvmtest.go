@@ -15,6 +15,9 @@ var errPVM = errors.New("kvm_pvm is no kvm_intel or kvm_amd")
 
 // Check is nil where there is an ordinary KVM that Pollux can use.
 func Check() error {
+	if kvm.Simulated {
+		return errors.New("this build simulates KVM")
+	}
 	if _, err := os.Stat("/sys/module/kvm_pvm"); err == nil {
 		return errPVM
 	}
