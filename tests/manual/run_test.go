@@ -10,10 +10,10 @@ import (
 
 var (
 	span       = regexp.MustCompile("`([^`]+)`")
-	makeGoal   = regexp.MustCompile(`^([A-Z_]+=\S+ )*make ((-\S+ |[A-Z_]+=\S+ )*)([a-z][a-z-]*)`)
+	makeGoal   = regexp.MustCompile(`^([A-Z_]+=\S+ )*make ((-\S+ |[A-Z_]+=\S+ )*)([a-z][a-z0-9-]*)`)
 	goTest     = regexp.MustCompile(`^([A-Z_]+=\S+ )*go test .*?(\./\S+)`)
 	goTestName = regexp.MustCompile(`-(run|bench) '?\^?([A-Za-z]\w*)`)
-	goalSyntax = regexp.MustCompile(`(?m)^([a-z][a-z-]*(?: [a-z][a-z-]*)*):`)
+	goalSyntax = regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*(?: [a-z][a-z0-9-]*)*):`)
 )
 
 // Pages name goals of the Makefile, and tests with their packages: those that there are.

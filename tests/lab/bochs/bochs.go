@@ -157,7 +157,7 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 	// CPUID tells the clock rate of the real processor.
 	line := fmt.Sprintf("console=ttyS0,115200 panic=-1 mitigations=off cryptomgr.notests quiet transparent_hugepage=always rdinit=/init nokaslr no_timer_check edd=off tsc_early_khz=%d", hz/1000)
 	if !s.Counted { // benchmarks measure the kernel's default
-		line += " init_on_alloc=0"
+		line = "init_on_alloc=0 " + line
 	}
 	if s.CPUs > 1 {
 		line += " idle=halt" // an idle processor returns from MWAIT at once, and takes as long to emulate as a busy one
