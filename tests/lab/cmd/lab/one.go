@@ -32,11 +32,7 @@ func runShell(ctx context.Context, args []string) error {
 // runDemo runs `pollux demo`.
 func runDemo(ctx context.Context, args []string) error {
 	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it says")
-	start := lab.LoneCounted
-	if slices.Contains(args, "--silence") { // the default timeouts need precise timers
-		start = lab.LoneBatch
-	}
-	return runOn(ctx, start, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
+	return runOn(ctx, lab.LoneBatch, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
 // programs are what tests and demo use of this machine's.
