@@ -12,7 +12,8 @@ type BackupRequest struct {
 	Directory string `json:"directory"` // that is there, on that host
 	// Series has the files be the next ones of a series in the directory, which hold what has changed since the last backup there.
 	Series   bool   `json:"series,omitempty"`
-	Host     string `json:"host,omitempty"` // empty: the replica's, or the primary's if there is none
+	Host     string `json:"host,omitempty"`      // empty: the replica's, or the primary's if there is none
+	NoFreeze bool   `json:"no_freeze,omitempty"` // do not ask the guest agent to freeze the file systems
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
@@ -20,6 +21,8 @@ type BackupRequest struct {
 // BackupBegun says where a backup is made.
 type BackupBegun struct {
 	Host string `json:"host"`
+	// Job is the ID of the DiskJob that backs up a stopped guest.
+	Job string `json:"job,omitempty"`
 }
 
 // Backup has a running guest's disks copied into new files on a host. It does not wait for them.

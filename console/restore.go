@@ -17,10 +17,17 @@ type Snapshot = hostinfo.Snapshot
 
 // RestoreRequest gives a guest other disks. None of these routes waits for that: GET /api/v1/disk-jobs says how far it is.
 //
-//	POST /api/v1/guests/{name}/restore  those of a backup in Directory. A guest that does not exist is made
+//	POST /api/v1/guests/{name}/restore  those of a restore point, or of a backup in Directory. A guest that does not exist is made
 //	POST /api/v1/guests/{name}/revert   those of its Snapshot, and the memory if that has one
 //	POST /api/v1/guests/{name}/clone    a new guest As gets those that this one has now, or had at its Snapshot
 type RestoreRequest struct {
+	// Point is the ID of a restore point. At selects the newest one that is not later than a time.
+	Point string    `json:"point,omitempty"`
+	At    time.Time `json:"at,omitzero"`
+	// OtherGuest allows disks of a guest with a different UUID. NoUndo discards the replaced disks at once.
+	OtherGuest bool `json:"other_guest,omitempty"`
+	NoUndo     bool `json:"no_undo,omitempty"`
+
 	Directory string `json:"directory,omitempty"`
 	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0: the newest
 	Snapshot  string `json:"snapshot,omitempty"`
@@ -75,6 +82,10 @@ type DiskJobBegun struct {
 	// Backup is the number of the backup, and Time when it or the snapshot was made; missing: the disks are taken as they are now.
 	Backup int       `json:"backup,omitempty"`
 	Time   time.Time `json:"time,omitzero"`
+	// Point is the ID of the restore point. Pass that of a dry run to restore exactly what was confirmed.
+	Point string `json:"point,omitempty"`
+	// Notes say what else happens: where the replaced disks are kept, and which hosts the guest gets.
+	Notes []string `json:"notes,omitempty"`
 	// Memory says that the guest's memory is kept or brought back, too.
 	Memory bool `json:"memory,omitempty"`
 	// NeedsBytes is about how much of the host's FreeBytes it takes.

@@ -11,6 +11,7 @@ const (
 	JobRevert   = "revert"
 	JobClone    = "clone"
 	JobSnapshot = "snapshot"
+	JobBackup   = "backup" // of a stopped guest
 )
 
 // DiskJob is a restore, a revert, a clone or a snapshot that a host is busy with, or has ended within the last hour.

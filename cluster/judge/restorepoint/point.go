@@ -1,0 +1,122 @@
+// Package restorepoint describes backups, snapshots and site copies in one form, orders them and selects among them.
+// It does no I/O and has no clock.
+package restorepoint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Kind says how a restore point was made.
+type Kind string
+
+// The kinds of restore points.
+const (
+	Backup   Kind = "backup"
+	Snapshot Kind = "snapshot"
+	SiteCopy Kind = "site-copy"
+	Undo     Kind = "undo" // the disks that a restore replaced
+)
+
+// Status says whether a point can be restored now.
+type Status string
+
+// The values of Status.
+const (
+	Good        Status = "good"
+	Damaged     Status = "damaged"     // verification failed, for the point or for one that it depends on
+	Unavailable Status = "unavailable" // no host that stores it is reachable
+	Missing     Status = "missing"     // its files have disappeared, or its host has left the cluster
+	Remote      Status = "remote"      // it is stored at another site, and can be restored there
+)
+
+// Capture identifies the state of a guest that a point holds. Points written by 0.3.0 have only Time.
+type Capture struct {
+	// Time is such that the point holds every write that was acknowledged before it.
+	Time time.Time `json:"time,omitzero"`
+	// Cluster and Index, a position in that cluster's Raft log, order points without a clock.
+	Cluster string `json:"cluster,omitempty"`
+	Index   uint64 `json:"index,omitempty"`
+	Term    uint64 `json:"term,omitempty"`
+	// Epoch is the last checkpoint of Term that is known to be included. A stopped guest has none.
+	Epoch uint64 `json:"epoch,omitempty"`
+	// GuestState is "running", "stopped", or "frozen" if the guest agent had frozen the file systems.
+	GuestState string `json:"guest_state,omitempty"`
+}
+
+// Hardware summarizes the guest's hardware. The images hold the full specification.
+type Hardware struct {
+	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
+	CPUs        int    `json:"cpus,omitempty"`
+	// DiskBytes has the size of each image by disk name: disk0, disk1, vars.
+	DiskBytes map[string]uint64 `json:"disk_bytes,omitempty"`
+}
+
+// Point is a backup, a snapshot or a site copy of a guest.
+type Point struct {
+	ID    string `json:"id"`
+	Kind  Kind   `json:"kind"`
+	Guest string `json:"guest"`
+	UUID  string `json:"uuid,omitempty"` // of the guest
+	Capture
+	Hardware Hardware `json:"hardware"`
+	Memory   bool     `json:"memory,omitempty"` // it includes the guest's memory
+	Parent   string   `json:"parent,omitempty"` // ID of the point that it is an increment of
+
+	// Hosts can read its images, which are Directory/GUEST-DISK.Number.qcow2.
+	Hosts     []string `json:"hosts,omitempty"`
+	Directory string   `json:"directory,omitempty"`
+	Number    int      `json:"number,omitempty"`
+	Name      string   `json:"name,omitempty"` // of a snapshot or an undo point
+	// Site is the site that sent a site copy or, if Offsite, the site that stores it.
+	Site    string `json:"site,omitempty"`
+	Offsite bool   `json:"offsite,omitempty"`
+	Bytes   int64  `json:"bytes"` // of its own files
+
+	Expires time.Time `json:"expires,omitzero"`
+	// Verified is when all its data, with that of its parents, was last read back.
+	Verified     time.Time `json:"verified,omitzero"`
+	Damage       string    `json:"damage,omitempty"`
+	MissingSince time.Time `json:"missing_since,omitzero"`
+	// Status is set in listings, and is not stored.
+	Status Status `json:"status,omitempty"`
+}
+
+// WithStatus returns the point with its Status set.
+func (p Point) WithStatus(reachable func(host string) bool) Point {
+	switch {
+	case !p.MissingSince.IsZero():
+		p.Status = Missing
+	case p.Damage != "":
+		p.Status = Damaged
+	case p.Offsite:
+		p.Status = Remote
+	case !slices.ContainsFunc(p.Hosts, reachable):
+		p.Status = Unavailable
+	default:
+		p.Status = Good
+	}
+	return p
+}
+
+// Location says where the point is stored.
+func (p Point) Location() string {
+	hosts := strings.Join(p.Hosts, ",")
+	switch {
+	case p.Offsite:
+		return "site " + p.Site
+	case p.Name != "":
+		return p.Name + " on " + hosts
+	}
+	return fmt.Sprintf("%s #%d on %s", p.Directory, p.Number, hosts)
+}
+
+// Label names the point in a message.
+func (p Point) Label() string {
+	return fmt.Sprintf("%s %s of %s (%s)", p.Kind, p.ID, FormatTime(p.Time), p.Location())
+}
+
+// FormatTime formats the time of a point for a message. ParseTime accepts the result.
+func FormatTime(t time.Time) string { return t.UTC().Format(time.DateTime + " UTC") }
