@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -12,14 +13,14 @@ func (s *Server) backup(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name, control := r.PathValue("name"), s.d.Guests().Control
-	var host string
+	var host, job string
 	if q.DryRun {
 		host, err = control.CheckBackup(name, q.Directory, q.Host)
 	} else {
-		host, err = control.Backup(r.Context(), name, q.Directory, q.Series, q.Host, q.Operator)
+		host, job, err = control.Backup(r.Context(), restores.BackupOrder{Guest: name, Directory: q.Directory, Raw: !q.Series, NoFreeze: q.NoFreeze, Operator: q.Operator}, q.Host)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return console.BackupBegun{Host: host}, nil
+	return console.BackupBegun{Host: host, Job: job}, nil
 }

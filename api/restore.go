@@ -23,18 +23,20 @@ func (s *Server) restore(kind string) func(*http.Request) (any, error) {
 		}
 		name := r.PathValue("name")
 		switch {
-		case kind == hostinfo.JobRestore && (q.Directory == "" || q.Snapshot != ""):
-			return nil, console.Errorf(console.CodeInvalid, "a restore takes the directory of a backup, and no snapshot")
-		case kind != hostinfo.JobRestore && (q.Directory != "" || q.Backup != 0):
+		case kind == hostinfo.JobRestore && (q.Directory == "" && q.Point == "" && q.At.IsZero() || q.Snapshot != ""):
+			return nil, console.Errorf(console.CodeInvalid, "a restore takes a restore point, a time or the directory of a backup, and no snapshot")
+		case !q.At.IsZero() && (q.Point != "" || q.Backup != 0), q.Point != "" && q.Backup != 0:
+			return nil, console.Errorf(console.CodeInvalid, "give only one of a restore point, a time and a backup number")
+		case kind != hostinfo.JobRestore && (q.Directory != "" || q.Backup != 0 || !q.At.IsZero()):
 			return nil, console.Errorf(console.CodeInvalid, "a %s takes no backup: a restore does", kind)
 		case kind == hostinfo.JobRevert && (q.Snapshot == "" || q.As != ""):
 			return nil, console.Errorf(console.CodeInvalid, "a revert takes a snapshot, and makes no new guest: a clone does")
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return s.diskJob(r, q.DryRun, q.Confirm, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly, Order: restores.Order{
+		return s.diskJob(r, q.DryRun, q.Confirm, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Operator: q.Operator,
-			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot},
+			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point},
 		}})
 	}
 }
@@ -60,18 +62,19 @@ func (s *Server) diskJob(r *http.Request, dryRun bool, confirm string, w guests.
 	}
 	answer := console.DiskJobBegun{
 		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs, FreeBytes: p.Room.FreeBytes,
-		GivenUp: p.GivenUp, Memory: p.Memory,
+		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes,
 	}
 	if p.Pauses {
 		answer.Warnings = []string{"the guest has no replica, so it stands still while its memory is gone through"}
 	}
 	if p.Spec != nil {
 		// Whoever can write where backups lie has named the boot files of their description, and he need not be root here.
-		p.Spec.UserFiles = p.Spec.UserFiles || w.Kind == hostinfo.JobRestore
+		p.Spec.UserFiles = p.Spec.UserFiles || p.From.Directory != ""
 		if _, answer.Warnings, err = s.checkNew(r, p.Guest, p.Spec, p.Start); err != nil {
 			return nil, err
 		}
 	}
+	answer.Warnings = append(answer.Warnings, p.Warnings...)
 	for _, why := range p.Elsewhere {
 		answer.Warnings = append(answer.Warnings, "the backups of another host may be newer, and can't be looked at: "+why)
 	}

@@ -96,6 +96,8 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "POST /api/v1/guests/{name}/cdrom", allow: admins, answer: s.setCDROM},
 		{pattern: "POST /api/v1/guests/{name}/hardware", allow: admins, answer: s.setHardware},
 		{pattern: "POST /api/v1/guests/{name}/restore", allow: admins, answer: s.restore(hostinfo.JobRestore)},
+		{pattern: "GET /api/v1/guests/{name}/restore-points", allow: everyUser, answer: s.restorePoints},
+		{pattern: "POST /api/v1/guests/{name}/scan-backups", allow: admins, answer: s.scanBackups},
 		{pattern: "POST /api/v1/guests/{name}/revert", allow: admins, answer: s.restore(hostinfo.JobRevert)},
 		{pattern: "POST /api/v1/guests/{name}/clone", allow: admins, answer: s.restore(hostinfo.JobClone)},
 		{pattern: "POST /api/v1/guests/{name}/snapshot", allow: admins, answer: s.snapshot},

@@ -6,8 +6,8 @@ import (
 	"net/url"
 )
 
-// BackupRequest has a running guest's disks copied, as of one moment, into new files on a host: POST /api/v1/guests/{name}/backup. It does not wait
-// for them: the status of that host's process (backup) says how far it is.
+// BackupRequest has a guest's disks copied, as of one moment, into new files on a host: POST /api/v1/guests/{name}/backup. It does not wait
+// for them: the status of that host's process (backup), or BackupBegun.Job, says how far it is.
 type BackupRequest struct {
 	Directory string `json:"directory"` // that is there, on that host
 	// Series has the files be the next ones of a series in the directory, which hold what has changed since the last backup there.
@@ -25,7 +25,7 @@ type BackupBegun struct {
 	Job string `json:"job,omitempty"`
 }
 
-// Backup has a running guest's disks copied into new files on a host. It does not wait for them.
+// Backup has a guest's disks copied into new files on a host. It does not wait for them.
 func (c *Client) Backup(ctx context.Context, name string, r BackupRequest) (*BackupBegun, error) {
 	return call[BackupBegun](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup", r)
 }

@@ -84,6 +84,9 @@ type DiskJobBegun struct {
 	Time   time.Time `json:"time,omitzero"`
 	// Point is the ID of the restore point. Pass that of a dry run to restore exactly what was confirmed.
 	Point string `json:"point,omitempty"`
+	// Directory or Snapshot says where the disks come from.
+	Directory string `json:"directory,omitempty"`
+	Snapshot  string `json:"snapshot,omitempty"`
 	// Notes say what else happens: where the replaced disks are kept, and which hosts the guest gets.
 	Notes []string `json:"notes,omitempty"`
 	// Memory says that the guest's memory is kept or brought back, too.

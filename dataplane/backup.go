@@ -11,6 +11,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -134,7 +135,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 			case <-ctx.Done():
 			}
 		}()
-		to, note := targets(o, files)
+		to, note := targets(o, files, func() (pact.Epoch, error) { return p.awaitUpToDate(ctx) })
 		// A daemon that does not read must not keep the process from its end.
 		defer context.AfterFunc(ctx, func() {
 			for _, f := range files {
@@ -173,10 +174,40 @@ func (p *process) backUp(o link.Order, f *os.File) {
 	})
 }
 
+// checkpointTimeout is how long a backup of a replica waits to hear from the primary.
+const checkpointTimeout = 30 * time.Second
+
+// awaitUpToDate waits until this copy has every acknowledged write, and returns its last epoch.
+func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	epoch, err := p.roles.Side().AwaitUpToDate(ctx)
+	if err == nil && epoch == 0 {
+		epoch = p.status().EpochCaptured
+	}
+	return epoch, err
+}
+
+// upToDateDisk makes a backup include every write that was acknowledged before the daemon answered link.StreamNear.
+// The daemon dates the backup by that answer.
+type upToDateDisk struct {
+	link.NearDisk
+	await func() (pact.Epoch, error)
+}
+
+func (d upToDateDisk) Near() error {
+	if err := d.NearDisk.Near(); err != nil {
+		return err
+	}
+	epoch, err := d.await()
+	d.Epoch = uint64(epoch)
+	return err
+}
+
 var _ store.Dated = (*link.BackupDisk)(nil)
 
 // targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
-func targets(o link.Order, files []*os.File) (to []store.Target, note func() string) {
+func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)) (to []store.Target, note func() string) {
 	to = make([]store.Target, len(files))
 	var disks []*link.BackupDisk
 	for i, f := range files {
@@ -186,7 +217,7 @@ func targets(o link.Order, files []*os.File) (to []store.Target, note func() str
 			d := &link.BackupDisk{Conn: f, Number: i}
 			to[i], disks = d, append(disks, d)
 			if o.Near {
-				to[i] = link.NearDisk{BackupDisk: d}
+				to[i] = upToDateDisk{link.NearDisk{BackupDisk: d}, upToDate}
 			}
 		default:
 			to[i] = store.File{File: f}

@@ -80,6 +80,7 @@ func (s *Side) trySay(id core.RunID, frames []checkpoint.Frame) bool {
 func (s *Side) speaks(id core.RunID) *session {
 	s.listener = nil
 	s.step(core.Spoke{Run: id})
+	s.progress.runAhead = s.progress.runAhead || s.listener != nil
 	return s.listener
 }
 

@@ -363,7 +363,7 @@ func (x *session) take(m checkpoint.Message) error {
 		return x.epoch(m)
 	case *checkpoint.Heartbeat:
 		x.heard(m.Term)
-		if o := x.s.fork.Load(); o != nil { // a guest that writes to no page ends no epoch
+		if o := x.s.fork.Load(); x.s.noteHeartbeat() && o != nil { // a guest that writes to no page ends no epoch
 			x.beginFork(o)
 		}
 	case *checkpoint.HigherTerm:
@@ -446,6 +446,7 @@ func (x *session) epoch(e *checkpoint.Staged) error {
 	}
 	s.image.advance(e, s.cfg.Clock())
 	s.cfg.Disks.Commit(r, e.Term, e.Number, syncing)
+	s.noteEpoch(e.Number)
 	x.runFrom(e, acked.Run)
 	x.tellFork(fork.Sent, e.Frames)
 	e.Release()

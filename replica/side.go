@@ -122,6 +122,7 @@ type Side struct {
 	unsaved  error           // why core.Save has failed; used by work
 	listener *session        // that core.Say has named last
 	closed   bool
+	progress progress
 
 	work    chan func() // jobs that may take their time, in order
 	pending int         // jobs that have not ended

@@ -53,6 +53,7 @@ var phrases = map[string]phrase{
 	"set-backup-plan":      {"set", "set", "the plan for backups of {guest}"},
 	"remove-backup-plan":   {"remove", "removed", "the plan for backups of {guest}"},
 	"run-backup-plan":      {"run", "began to run", "the plan for backups of {guest}"},
+	"scan-backups":         {"scan", "scanned", "for backups of {guest}[ in {path}]"},
 	"restore":              {"restore", "began to restore", "{guest}[ from {from}]"},
 	"revert":               {"revert", "began to revert", "{guest}[ to the snapshot {snapshot}]"},
 	"clone":                {"make", "began to make", "the clone {guest}[ from {from}]"},

@@ -17,6 +17,8 @@ const (
 	BackupFailed    = "backup-failed"    // attempts keep failing
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
 
+	RestorePointDamaged = "restore-point-damaged" // a backup, snapshot or site copy has failed verification
+
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
 
@@ -111,6 +113,8 @@ var kinds = map[string]kind{
 	BackupOverdue:   {Careful, "a-backup-is-overdue-or-fails"},
 	BackupFailed:    {Careful, "a-backup-is-overdue-or-fails"},
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
+
+	RestorePointDamaged: {Careful, "a-restore-point-is-damaged"},
 
 	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},

@@ -90,3 +90,19 @@ func (n *Node) FindRunning(guest string) (pact.Assignment, error) {
 	}
 	return a, err
 }
+
+// ReadGuest is a linearizable Find: the assignment was current at some moment during the call. It needs a quorum, and
+// only hosts can use it. It commits a Confirm that names no process, which every version refuses without effect.
+func (n *Node) ReadGuest(ctx context.Context, guest string) (pact.Assignment, error) {
+	v, err := n.Propose(ctx, pact.Command{Kind: pact.Confirm, Guest: guest, ID: NewID(), By: pact.Party{Host: n.o.Self.Name}})
+	if err != nil {
+		return pact.Assignment{}, err
+	}
+	if v.Assignment.Guest != guest {
+		return pact.Assignment{}, refused(v)
+	}
+	if err := n.WaitApplied(ctx, v.Index); err != nil {
+		return pact.Assignment{}, notAppliedYet(err)
+	}
+	return n.Find(guest)
+}

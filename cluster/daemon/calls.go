@@ -45,6 +45,7 @@ func (d *Daemon) calls() []call {
 		{consoles.ScreenCall, everyMember, d.guests.Consoles.AnswerScreen},
 		{"hold", everyMember, d.guests.Hosts.AnswerRoom},
 		{backupjobs.DirectoryCall, everyMember, d.guests.Backups.AnswerDirectory},
+		{backupjobs.MountCall, everyMember, d.guests.Backups.AnswerMount},
 		{"survey", everyMember, d.preflight.Answer},
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},

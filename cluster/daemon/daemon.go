@@ -334,6 +334,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Backups.Run(d.ctx) })
+		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Snapshots.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
 		go d.offers.Run(d.ctx, d.placer.IsPool) // nobody waits for its end: a file system may hang

@@ -4,6 +4,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
@@ -35,16 +36,28 @@ type Guests struct {
 	Orders     *orders.Desk // brings orders to the hosts that carry them out
 
 	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
+	Catalog   *catalog.Catalog      // lists and verifies their restore points
 }
 
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = processors.New(d.name, d.cpu, d.node)
+	g.Catalog = catalog.New(catalog.Parts{Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
+	g.Agents = agents.New(agents.Parts{
+		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
+		Signatures: d.signatures,
+	})
+	g.DiskJobs = restores.New(restores.Parts{
+		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
+		Catalog: g.Catalog, Records: d.records, Log: d.operators, Signatures: d.signatures,
+	})
 	plans := backupjobs.Parts{
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
-		Operators: d.operators, Records: d.records, Events: d.audit,
+		Operators: d.operators, Records: d.records, Events: d.audit, Desk: g.DiskJobs, Catalog: g.Catalog,
 	}
 	g.Backups = backupjobs.New(plans)
+	g.Catalog.AddSource(g.Backups.Locations)
+	g.Catalog.OnDamage = g.Backups.OnDamage
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records})
 	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
@@ -56,18 +69,10 @@ func (d *Daemon) newGuests() (g Guests) {
 		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Keepers: d.keepers, Records: d.records,
 	}
 	g.Register, g.Control, g.Places = guests.NewRegister(parts), guests.NewControl(parts), guests.NewPlaces(parts)
-	g.Agents = agents.New(agents.Parts{
-		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
-		Signatures: d.signatures,
-	})
 	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators}
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
-	g.DiskJobs = restores.New(restores.Parts{
-		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
-		Records: d.records, Log: d.operators, Signatures: d.signatures,
-	})
-	g.Snapshots = backupjobs.NewSnapshots(plans, g.DiskJobs)
-	g.Restores = guests.NewRestores(parts, g.DiskJobs)
+	g.Snapshots = backupjobs.NewSnapshots(plans)
+	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)
 	g.Sites = sites.New(sites.Parts{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
 		Operators: d.operators, Records: d.records, Events: d.audit,

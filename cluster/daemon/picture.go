@@ -49,6 +49,7 @@ func (d *Daemon) present(hosts map[string]HostInfo) *picture.Picture {
 	}
 	p.Review = review.Of(d.node.Document(review.Kind, review.Name))
 	p.Sites = d.guests.Sites.Status(p.Now)
+	p.DamagedPoints = d.guests.Catalog.Damaged()
 	p.Guests = d.PictureGuests(hosts)
 	for i := range p.Guests {
 		p.Guests[i].Unfit = d.unfit(&p.Guests[i].Assignment)

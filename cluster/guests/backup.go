@@ -5,22 +5,24 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
 
-// CheckBackup says which host would back a running guest up into a directory, or why none can. host is the wanted one; "": that of the replica,
+// CheckBackup says which host would back a guest up into a directory, or why none can. host is the wanted one; "": that of the replica,
 // where it costs the guest nothing, and without one the primary's.
 func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	a, err := c.p.Node.Find(name)
 	if err != nil {
 		return "", err
 	}
-	if !a.Runs() {
-		return "", fmt.Errorf("%w: the guest does not run: copy its disks on %s with `pollux disk export`", refusal.ErrRefused, a.CurrentDisk.Host)
+	if len(backupplan.Sources(&a)) == 0 {
+		return "", fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", refusal.ErrRefused)
 	}
 	if err := backupplan.CheckDirectory(dir); err != nil {
 		return "", fmt.Errorf("%w: %w", refusal.ErrRefused, err)
@@ -31,7 +33,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	return copyOn(a, host)
 }
 
-// copyOn is the host whose copy of a running guest is read: the wanted one, or the best.
+// copyOn is the host whose copy of a guest is read: the wanted one, or the best.
 func copyOn(a pact.Assignment, host string) (string, error) {
 	for _, h := range backupplan.Sources(&a) {
 		if host == "" || host == h {
@@ -41,21 +43,23 @@ func copyOn(a pact.Assignment, host string) (string, error) {
 	return "", fmt.Errorf("%w: %s holds no whole copy of the guest just now", refusal.ErrRefused, plain.Shell(host))
 }
 
-// Backup has a host copy a running guest's disks, as of one moment, into new files in a directory there; with series, into the next ones of a series. It
-// does not wait for it: the status of that host's process tells.
-func (c *Control) Backup(ctx context.Context, name, dir string, series bool, host, operator string) (string, error) {
-	host, err := c.CheckBackup(name, dir, host)
-	if err != nil {
-		return "", err
+// Backup has a host copy a guest's disks, as of one moment, into new files in a directory there. It does not wait for it: the status of that host's
+// process tells or, for a stopped guest, the DiskJob with the returned ID.
+func (c *Control) Backup(ctx context.Context, b restores.BackupOrder, wanted string) (host, job string, err error) {
+	if host, err = c.CheckBackup(b.Guest, b.Directory, wanted); err != nil {
+		return "", "", err
 	}
-	kind := link.OrderBackup
-	if series {
-		kind = orders.BackupSeries
+	o := orders.Order{Kind: orders.BackupSeries, Guest: b.Guest, Path: b.Directory, NoFreeze: b.NoFreeze, Operator: b.Operator}
+	if b.Raw {
+		o.Kind = link.OrderBackup
 	}
-	if err := c.p.Log.Record(ctx, operator, name, kind, map[string]any{"path": dir, "host": host}); err != nil {
-		return "", err
+	if a, _ := c.p.Node.Guest(b.Guest); !a.Runs() {
+		o.Job, o.Index = consensus.NewID(), c.p.Node.Applied()
 	}
-	return host, c.p.give(ctx, host, orders.Order{Kind: kind, Guest: name, Path: dir, Operator: operator})
+	if err := c.p.Log.Record(ctx, b.Operator, b.Guest, o.Kind, map[string]any{"path": b.Directory, "host": host}); err != nil {
+		return "", "", err
+	}
+	return host, o.Job, c.p.give(ctx, host, o)
 }
 
 // StopBackup has a host give up the backup of a guest that it makes. It does not wait for that.

@@ -148,15 +148,23 @@ func (r *Register) Delete(ctx context.Context, name, operator string) error {
 	if err := r.p.Log.Record(ctx, operator, name, "delete", nil); err != nil {
 		return err
 	}
-	for _, p := range a.Parties() {
-		if a.IsGone(p) {
-			continue
-		}
-		_, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: name, Term: a.Term, By: p, Operator: operators.Name(operator), Reason: p.Host + " is no member any more"})
-		if err != nil {
-			return fmt.Errorf("record that %s is lost: %w", p.Host, err)
-		}
+	if err := r.p.disclaimLost(ctx, a, operator); err != nil {
+		return err
 	}
 	_, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.Delete, Guest: name, Term: a.Term, Operator: operator})
 	return err
+}
+
+// disclaimLost records that a guest's processes on hosts that have left the cluster are gone.
+func (p *Parts) disclaimLost(ctx context.Context, a pact.Assignment, operator string) error {
+	for _, party := range a.Parties() {
+		if _, member := p.Node.Member(party.Host); member || a.IsGone(party) {
+			continue
+		}
+		_, err := p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operators.Name(operator), Reason: party.Host + " is no member any more"})
+		if err != nil {
+			return fmt.Errorf("record that %s is lost: %w", party.Host, err)
+		}
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -28,12 +29,15 @@ var restoreLevel = pact.RestoreDisks.Level()
 
 // Restores plans restores, clones and snapshots, and gives them to the hosts that carry them out.
 type Restores struct {
-	p    Parts
-	desk *restores.Desk
+	p       Parts
+	desk    *restores.Desk
+	catalog *catalog.Catalog
 }
 
 // NewRestores makes Restores.
-func NewRestores(p Parts, desk *restores.Desk) *Restores { return &Restores{p, desk} }
+func NewRestores(p Parts, desk *restores.Desk, c *catalog.Catalog) *Restores {
+	return &Restores{p, desk, c}
+}
 
 // Wish is a job as an operator asks for it.
 type Wish struct {
@@ -44,6 +48,10 @@ type Wish struct {
 	Bridge string
 	// DisksOnly has a revert leave out the snapshot's memory.
 	DisksOnly bool
+	// At selects the newest restore point that is not later.
+	At time.Time
+	// OtherGuest allows disks of a guest with a different UUID. NoUndo discards the replaced disks.
+	OtherGuest, NoUndo bool
 }
 
 // Plan is a job that nothing speaks against. The Spec of a new guest has yet to be checked like any other.
@@ -59,6 +67,10 @@ type Plan struct {
 	GivenUp []string
 	// Elsewhere says why other hosts have no such backup, or have not said so. One of them may have a newer one.
 	Elsewhere []string
+	// Warnings and Notes are what else the operator should know before confirming.
+	Warnings, Notes []string
+	// lost is the guest, if it last ran on hosts that have left the cluster.
+	lost *pact.Assignment
 }
 
 func refuse(err error) error { return fmt.Errorf("%w: %w", refusal.ErrRefused, err) }
@@ -81,27 +93,29 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
 		return p, refuse(errors.New("a guest that exists keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
 	case !isNew && w.Kind != hostinfo.JobSnapshot:
-		if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && a.Desired == pact.DesiredStopped {
-			return p, fmt.Errorf("%w; then delete the guest, and a restore makes it anew", err) // nobody else can stop it
-		}
-		if why := a.MayRestore(cmp.Or(w.Host, a.CurrentDisk.Host)); why != "" {
-			return p, refuse(errors.New(why))
+		if a, err = r.checkStopped(&p, a); err != nil {
+			return p, err
 		}
 	}
 	reports := r.p.Reports.All(ctx, peers.AnswerTime)
 	if j, busy := running(reports, w.Guest); busy {
 		return p, refuse(restores.Busy(j))
 	}
-	hosts, err := r.candidates(w, a, reports)
+	p.Order = w.Order
+	var hosts []string
+	if w.Kind == hostinfo.JobRestore {
+		hosts, err = r.selectPoint(ctx, &p, w, a)
+	} else {
+		hosts, err = r.candidates(w, reports)
+	}
 	if err != nil {
 		return p, err
 	}
-	p.Order = w.Order
 	if err := r.look(ctx, &p, hosts); err != nil {
 		return p, err
 	}
 	p.ID, p.Created, p.Term, p.From.Backup, p.Room = consensus.NewID(), a.Created, a.Term, p.Found.Backup, p.Found.Restores
-	p.Needs = p.Found.DataBytes
+	p.Needs, p.From.Point = p.Found.DataBytes, p.Found.Point
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
 		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot)
@@ -111,8 +125,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case isNew:
 		err = r.planNew(&p, w)
 	default:
-		p.Memory = p.Found.Memory && !w.DisksOnly
-		err = planOver(&p, a)
+		err = r.planReplace(ctx, &p, w, a, reports)
 	}
 	if err != nil {
 		return p, refuse(err)
@@ -124,26 +137,6 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		return p, r.p.worked(p.Host)
 	}
 	return p, nil
-}
-
-// planOver is about a guest that gets other disks.
-func planOver(p *Plan, a pact.Assignment) error {
-	if why := a.MayRestore(p.Host); why != "" {
-		return errors.New(why)
-	}
-	notes, err := p.Found.Fits(a.Spec)
-	lost := fmt.Sprintf("all that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
-	p.GivenUp = append([]string{lost}, notes...)
-	switch {
-	case a.Suspended.Stands() && p.Memory:
-		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too")
-	case a.Suspended.Stands():
-		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too: it will boot")
-	}
-	if p.Memory && err == nil {
-		p.Needs, err = p.Needs+p.Found.MemoryBytes, p.Found.FitsMemory(a.Spec)
-	}
-	return err
 }
 
 // planNew is about a guest that is made.
@@ -178,19 +171,8 @@ func without(hosts []string, host string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })
 }
 
-// candidates are the hosts that may have what a job is to copy, the best first. a is the guest that the job is for; zero: it is new.
-func (r *Restores) candidates(w Wish, a pact.Assignment, reports map[string]peers.HostInfo) ([]string, error) {
-	if w.From.Directory != "" {
-		switch {
-		case w.Host != "":
-			return []string{w.Host}, nil
-		case a.Guest != "":
-			return append([]string{a.CurrentDisk.Host}, without(a.Spec.Hosts, a.CurrentDisk.Host)...), nil
-		case len(w.Hosts) > 0:
-			return w.Hosts, nil
-		}
-		return NewRegister(r.p).hosts(), nil
-	}
+// candidates are the hosts that have what a snapshot, revert or clone is to copy.
+func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]string, error) {
 	of, err := r.p.Node.Find(w.From.Guest)
 	if err != nil {
 		return nil, err
@@ -207,35 +189,48 @@ func (r *Restores) candidates(w Wish, a pact.Assignment, reports map[string]peer
 	return []string{host}, err
 }
 
-// look asks hosts what an origin holds, and chooses the one with the newest. Backups follow the replica from host to host.
+// look chooses the first of the hosts that can read the origin.
 func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
-	defer cancel()
 	o := p.Order
 	o.Kind = restores.Look
-	found, errs := make([]restores.Found, len(hosts)), make([]error, len(hosts))
+	var why []string
+	for _, host := range hosts {
+		answer := r.ask(ctx, o, host)[0]
+		if answer.err == nil {
+			p.Host, p.Found = host, answer.Found
+			return nil
+		}
+		why = append(why, answer.failure())
+	}
+	return refuse(errors.New(strings.Join(why, "; ")))
+}
+
+// hostAnswer is one host's answer to an order.
+type hostAnswer struct {
+	restores.Found
+	host string
+	err  error
+}
+
+func (a hostAnswer) failure() string {
+	return a.host + ": " + strings.TrimPrefix(a.err.Error(), refusal.ErrRefused.Error()+": ")
+}
+
+// ask gives an order to hosts in parallel.
+func (r *Restores) ask(ctx context.Context, o restores.Order, hosts ...string) []hostAnswer {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	answers := make([]hostAnswer, len(hosts))
 	var wg sync.WaitGroup
 	for i, h := range hosts {
 		wg.Go(func() {
-			if errs[i] = refusal.ErrUnreachable; r.p.tells(h) {
-				found[i], errs[i] = r.desk.Give(ctx, h, o)
+			if answers[i] = (hostAnswer{host: h, err: refusal.ErrUnreachable}); r.p.tells(h) {
+				answers[i].Found, answers[i].err = r.desk.Give(ctx, h, o)
 			}
 		})
 	}
 	wg.Wait()
-	var why []string
-	for i, h := range hosts {
-		if errs[i] != nil {
-			why = append(why, h+": "+strings.TrimPrefix(errs[i].Error(), refusal.ErrRefused.Error()+": "))
-		} else if p.Host == "" || found[i].Time.After(p.Found.Time) {
-			p.Host, p.Found = h, found[i]
-		}
-	}
-	if p.Host == "" {
-		return refuse(errors.New(strings.Join(why, "; ")))
-	}
-	p.Elsewhere = why
-	return nil
+	return answers
 }
 
 // Begin has a job carried out. It does not wait for it: its host's report tells.
@@ -246,6 +241,11 @@ func (r *Restores) Begin(ctx context.Context, p Plan) error {
 	}
 	if err := r.p.Log.Record(ctx, p.Operator, p.Guest, p.Kind, detail); err != nil {
 		return err
+	}
+	if p.lost != nil {
+		if err := r.stopLost(ctx, *p.lost, p.Operator); err != nil {
+			return err
+		}
 	}
 	return r.give(ctx, p.Host, p.Order)
 }
@@ -281,7 +281,7 @@ func (r *Restores) CheckIdle(ctx context.Context, guest string) error {
 			continue
 		}
 		info, _ := r.p.Reports.Of(ctx, h, peers.AnswerTime)
-		if j, busy := running(map[string]peers.HostInfo{h: info}, a.Guest); busy && j.Kind != hostinfo.JobSnapshot {
+		if j, busy := running(map[string]peers.HostInfo{h: info}, a.Guest); busy && j.Kind != hostinfo.JobSnapshot && j.Kind != hostinfo.JobBackup {
 			return refuse(restores.Busy(j))
 		}
 	}

@@ -21,6 +21,8 @@ type DiskJob struct {
 	Host  string `json:"host"`
 	Guest string `json:"guest"`        // that gets the disks or the snapshot
 	Of    string `json:"of,omitempty"` // the guest whose disks they are, if that is another one
+	// Directory is the target of a backup.
+	Directory string `json:"directory,omitempty"`
 	// Step says what it does now. Bytes of OfBytes are through in that step, holes included.
 	Step    string `json:"step,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
@@ -54,6 +56,8 @@ type Snapshot struct {
 	Memory       bool    `json:"memory,omitempty"`
 	PauseSeconds float64 `json:"pause_seconds,omitempty"`
 	Planned      bool    `json:"planned,omitempty"` // by the guest's schedule
+	// Undo says that it holds the disks that a restore replaced. It is listed among restore points only.
+	Undo bool `json:"undo,omitempty"`
 }
 
 // MaxKeep bounds the time after which a snapshot expires.

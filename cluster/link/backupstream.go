@@ -27,7 +27,7 @@ const (
 	StreamSize  StreamKind = iota + 1 // Bytes is its size; comes first
 	StreamData                        // the data from Offset on
 	StreamZeros                       // Bytes from Offset on are zeros
-	StreamEnd                         // that was all, as of the time Offset (Unix, in seconds; 0: unknown). The answer comes when it is durable
+	StreamEnd                         // that was all, as of the time Offset (Unix, in seconds; 0: unknown) and the epoch Bytes. The answer comes when it is durable
 	StreamNear                        // all disks have been told once, and the process waits for an answer. Only after an order with Near
 	// These come only after an order with MemoryRoom, and before the first StreamEnd.
 	StreamMoment // the moment has just been. Bytes is for how many nanoseconds the guest has stood still for it
@@ -62,7 +62,9 @@ type BackupDisk struct {
 	// Note is what the daemon says of the whole backup, once the last disk has ended.
 	Note string
 
-	asOf int64
+	// Epoch is the last one that the backup is known to include.
+	Epoch uint64
+	asOf  int64
 }
 
 func (d *BackupDisk) send(kind StreamKind, off, bytes int64, data []byte) error {
@@ -111,7 +113,7 @@ func (d *BackupDisk) AsOf(t time.Time) { d.asOf = t.Unix() }
 
 // Sync ends the disk, and waits until the daemon has made it durable.
 func (d *BackupDisk) Sync() (err error) {
-	if err = d.send(StreamEnd, d.asOf, 0, nil); err == nil {
+	if err = d.send(StreamEnd, d.asOf, int64(d.Epoch), nil); err == nil {
 		d.Note, err = d.answer()
 	}
 	return err

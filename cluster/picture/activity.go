@@ -2,8 +2,10 @@ package picture
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
@@ -19,7 +21,7 @@ func (p *Picture) Activity() *activity.Facts {
 			f.Members[m.Name] = activity.Member{Orders: info.Orders, At: time.Unix(0, info.Wall)}
 		}
 		for _, j := range info.DiskJobs {
-			if !j.Done {
+			if !j.Done && j.Kind != hostinfo.JobBackup {
 				w := work(activity.Key{Lane: activity.Disks, Of: j.Guest}, j.Kind, m.Name, j.ID)
 				w.Task.Detail, w.Task.Percent, w.Final = j.Step, activity.Share(j.Bytes, j.OfBytes), j.Final
 				f.Work, copied[[2]string{j.Guest, m.Name}], copied[[2]string{j.Of, m.Name}] = append(f.Work, w), true, true
@@ -73,6 +75,11 @@ func (g *Guest) work(now time.Time) (all []activity.Work) {
 		if w.Task.Percent = activity.Share(b.Bytes, b.Of); b.Checking {
 			w.Task.Detail, w.Task.Percent = "copied, and being read back", nil
 		}
+		all = append(all, w)
+	} else if i := slices.IndexFunc(g.DiskJobs, func(j hostinfo.DiskJob) bool { return j.Kind == hostinfo.JobBackup && !j.Done }); i >= 0 {
+		j := g.DiskJobs[i]
+		w := work(activity.BackupKey(g.Guest, j.Host, j.Directory), "backup", j.Host, j.ID)
+		w.Task.Percent = activity.Share(j.Bytes, j.OfBytes)
 		all = append(all, w)
 	}
 	if d := g.Drill.Running(); d != nil {

@@ -65,7 +65,9 @@ func Sort(hosts map[string]peers.HostInfo) Told {
 	t.snapshots, t.jobs = map[string][]hostinfo.Snapshot{}, map[string][]hostinfo.DiskJob{}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		for _, n := range hosts[name].Snapshots {
-			t.snapshots[n.Guest] = append(t.snapshots[n.Guest], n)
+			if !n.Undo {
+				t.snapshots[n.Guest] = append(t.snapshots[n.Guest], n)
+			}
 		}
 		for _, j := range hosts[name].DiskJobs {
 			if t.jobs[j.Guest] = append(t.jobs[j.Guest], j); j.Of != "" {
@@ -112,6 +114,11 @@ func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
 		}
 		if b := p.Status.Backup; copying == nil || s.Claim != nil && s.Claim.Host == p.Host { // one may have been ordered on the other host, too
 			copying = &backupplan.Running{Host: p.Host, Bytes: b.Bytes, Of: b.Of}
+		}
+	}
+	for _, j := range g.DiskJobs {
+		if j.Kind == hostinfo.JobBackup && !j.Done {
+			copying = &backupplan.Running{Host: j.Host, Bytes: j.Bytes, Of: j.OfBytes}
 		}
 	}
 	g.Backups = s.Status(now, copying)

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/maintenanceplan"
 	"github.com/pollux-ha/pollux/cluster/judge/placement"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/review"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -50,6 +51,8 @@ type Picture struct {
 	Coverage []coverage.Coverage
 	// Forecast is what the loss of one more host would leave; nil: the cluster is a pair, or nothing can be said.
 	Forecast *placement.Forecast
+
+	DamagedPoints map[string][]restorepoint.Point // by guest, oldest first
 }
 
 // Member is a machine of the cluster.

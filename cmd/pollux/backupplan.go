@@ -83,6 +83,7 @@ series has the whole disks, and each further one what has changed. An old series
 	f.StringVar(&r.Zone, "zone", "", "the time zone of --when, like Europe/Berlin (default: this machine's)")
 	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "so many of the newest backups can always be restored")
 	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "so many backups make a series, whose first one has the whole disks")
+	f.BoolVar(&r.NoFreeze, "no-freeze", false, "don't freeze the guest's file systems")
 	f.BoolVar(&r.Check, "check", false, "read each backup back, with those that it builds on")
 	f.StringVar(&r.Host, "host", "", "the only host that makes the backups")
 	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "there is an alarm if a backup is not whole so long after its time")

@@ -33,7 +33,7 @@ func (p *program) guestCommand() *cobra.Command {
 		p.guestRenewCommand(),
 		p.guestPlacementCommand(), p.guestModeCommand(),
 	)
-	cmd.AddCommand(p.guestRestoreCommand(), p.guestCloneCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
+	cmd.AddCommand(p.guestRestoreCommand(), p.guestRestorePointsCommand(), p.guestCloneCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
 	return cmd
 }
 

@@ -33,9 +33,9 @@ func (p *program) guestBackupCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "backup NAME --to DIRECTORY",
-		Short: "Copy the disks of a running guest as of one moment",
-		Long: `Copy the disks of a running guest into new files in a directory of one of its hosts, all as of the same moment. The files
-hold what a loss of power at that moment would have left, which file systems and databases are made for. It is done where the
+		Short: "Copy the disks of a guest as of one moment",
+		Long: `Copy the disks of a running or stopped guest into new files in a directory of one of its hosts, all as of the same moment. If the
+guest agent answers, it freezes the file systems; otherwise the files hold what a power failure would have left. It is done where the
 guest does not run, if it has a replica. DIRECTORY is an absolute path there, and must exist.
 
 The first backup in a directory has the whole disks (NAME-disk0.1.qcow2 and so on), and each further one what has changed since
@@ -64,7 +64,11 @@ disks as raw files (NAME-disk0.raw and so on).`,
 				return err
 			}
 			answer := backupMade{BackupBegun: *begun}
-			if !r.DryRun {
+			if begun.Job != "" {
+				if err := p.awaitJob(cmd, waiting{wait: wait}, &console.DiskJobBegun{ID: begun.Job, Host: begun.Host, Guest: name}); err != nil {
+					return err
+				}
+			} else if !r.DryRun {
 				switch b, err := p.backedUp(ctx, name, begun.Host); {
 				case ctx.Err() != nil:
 					return &exitError{exitTimeout, fmt.Errorf("the backup is not done yet, and goes on: `pollux guest status %s -o json` shows it", plain.Shell(name))}
@@ -89,6 +93,7 @@ disks as raw files (NAME-disk0.raw and so on).`,
 	}
 	cmd.Flags().StringVar(&to, "to", "", "the directory of a series of backups, of which this is the next")
 	cmd.Flags().StringVar(&r.Host, "host", "", "whose copy is used, and where the files are made: one of the guest's hosts")
+	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "don't freeze the guest's file systems")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "check and tell what would be done, and do nothing")
 	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the files")
 	return p.withOutput(cmd)
@@ -109,7 +114,7 @@ func (p *program) backedUp(ctx context.Context, guest, host string) (*link.Backu
 				b := g.Processes[i].Status.Backup
 				switch {
 				case b == nil:
-					return nil, fmt.Errorf("the guest's process on %s has ended before the backup was done: give the order again, into an empty directory", host)
+					return nil, fmt.Errorf("the guest's process on %s has ended before the backup was done: give the order again", host)
 				case b.Done:
 					return b, nil
 				}
@@ -121,7 +126,7 @@ func (p *program) backedUp(ctx context.Context, guest, host string) (*link.Backu
 			return nil, err
 		}
 		if time.Since(heard) > backupSilence {
-			return nil, fmt.Errorf("nothing was heard of the backup on %s for %v: if the guest's process there has ended, give the order again, into an empty directory: %w", host, backupSilence, err)
+			return nil, fmt.Errorf("nothing was heard of the backup on %s for %v: if the guest's process there has ended, give the order again: %w", host, backupSilence, err)
 		}
 	}
 }

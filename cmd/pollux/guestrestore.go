@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -47,28 +49,41 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	}
 	if replaces {
 		f.BoolVar(&r.yes, "yes", false, "don't ask before the guest's present disks are given up")
+		f.BoolVar(&r.NoUndo, "no-undo", false, "don't keep the replaced disks for a day")
 	}
 	r.waiting.flags(cmd, &r.DryRun)
 }
 
 func (p *program) guestRestoreCommand() *cobra.Command {
 	var r restoring
+	var at string
 	cmd := &cobra.Command{
-		Use:   "restore NAME --from DIRECTORY",
-		Short: "Give a guest the disks of a backup, or make it anew from one",
-		Long: `Give a stopped guest all disks of one backup that "pollux guest backup --to" has made, and the variables of its firmware. They are
-compared with their sums, and take the place of the present ones when all are whole. The other host's copy is filled from them at the next
-start. DIRECTORY is an absolute path on one of the hosts.
+		Use:   "restore NAME [POINT]",
+		Short: "Restore a guest from a backup, a snapshot or a site copy",
+		Long: `Replace the disks and firmware variables of a stopped guest with those of a restore point. Name the point by its ID from
+"pollux guest restore-points", by --at, or by --from. If that point can't be restored, the command fails and names the next older one.
+The replaced disks are kept for a day as an undo point, where disk space allows.
 
 If the cluster has no guest NAME, it is made as the backup describes it, with its UUID and MAC addresses. With --as a new guest is made
 beside the original, with its own.`,
-		Example: `  pollux guest restore ehr --from /backup/2026-12 --backup 23
+		Example: `  pollux guest restore ehr 3f9a1c07b2e4 --start
+  pollux guest restore ehr --at "2026-12-24 18:30"
+  pollux guest restore ehr --from /backup/2026-12 --backup 23
   pollux guest restore ehr --from /backup/2026-12 --as ehr-test --isolated --start`,
-		Args:              cobra.ExactArgs(1),
+		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if r.Directory == "" {
-				return usagef("give the directory of the backup with --from")
+			if len(args) == 2 {
+				r.Point = args[1]
+			}
+			if cmd.Flags().Changed("at") {
+				var err error
+				if r.At, err = restorepoint.ParseTime(at, time.Local); err != nil {
+					return usagef("--at: %v", err)
+				}
+			}
+			if r.Directory == "" && r.Point == "" && at == "" {
+				return usagef("name a restore point from `pollux guest restore-points %s`, a time with --at, or a directory with --from", plain.Shell(args[0]))
 			}
 			if cmd.Flags().Changed("backup") && r.Backup < 1 {
 				return usagef("--backup %d: backups have numbers from 1 on", r.Backup)
@@ -76,11 +91,16 @@ beside the original, with its own.`,
 			if cmd.Flags().Changed("as") && r.As == "" {
 				return usagef("--as needs the name of the new guest")
 			}
-			r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
+			if r.Directory != "" {
+				r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
+			}
 			return p.restore(cmd, args[0], &r, p.client().Restore)
 		},
 	}
-	cmd.Flags().StringVar(&r.Directory, "from", "", "the directory of a series of backups")
+	cmd.Flags().StringVar(&r.Directory, "from", "", "a backup directory on a host: that of a series, or of a plan")
+	cmd.Flags().StringVar(&at, "at", "", "restore the newest point up to this time, like \"2026-12-24 18:30\"")
+	cmd.Flags().BoolVar(&r.OtherGuest, "other-guest", false, "allow a backup of a different guest with the same name")
+	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "leave out the memory of a snapshot")
 	cmd.Flags().IntVar(&r.Backup, "backup", 0, "the number of the backup, as in the names of its files (default: the newest)")
 	cmd.Flags().StringVar(&r.As, "as", "", "make a new guest of this name, and leave the original as it is")
 	r.flags(cmd, true, true)
@@ -138,14 +158,20 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 	what := r.describe(name, b)
 	if !r.DryRun {
 		if len(b.GivenUp) > 0 {
-			if q.Confirm, err = confirm(cmd, r.yes, "guest", name, fmt.Sprintf("%s gets %s: %s", name, what, strings.Join(b.GivenUp, "; "))); err != nil {
+			if q.Confirm, err = confirm(cmd, r.yes, "guest", name, fmt.Sprintf("%s gets %s: %s", name, what, strings.Join(slices.Concat(b.GivenUp, b.Notes), "; "))); err != nil {
 				return err
 			}
 		}
-		q.DryRun, q.Host, q.Backup = false, b.Host, b.Backup // what was confirmed, whatever backup is made meanwhile
+		// What was confirmed, whatever backup is made meanwhile.
+		q.DryRun, q.Host, q.At, q.Point, q.Backup = false, b.Host, time.Time{}, b.Point, 0
+		if b.Point == "" {
+			q.Backup = b.Backup
+		}
+		shown := b.Warnings
 		if b, err = give(cmd.Context(), name, q); err != nil {
 			return err
 		}
+		warn(cmd, slices.DeleteFunc(slices.Clone(b.Warnings), func(w string) bool { return slices.Contains(shown, w) }))
 		if err := p.awaitJob(cmd, r.waiting, b); err != nil {
 			return err
 		}
@@ -159,6 +185,9 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			verb = "is new, and " + verb
 		}
 		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, plain.Text(what))
+		for _, note := range b.Notes {
+			fmt.Fprintln(w, note)
+		}
 		if r.DryRun {
 			fmt.Fprintln(w, strings.Join(append(b.GivenUp, needs(b)), "\n"))
 			return
@@ -189,13 +218,14 @@ func needs(b *console.DiskJobBegun) string {
 // describe says which disks a guest gets.
 func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 	when := b.Time.Local().Format(time.DateTime + " MST")
+	directory, snapshot := cmp.Or(b.Directory, r.Directory), cmp.Or(b.Snapshot, r.Snapshot)
 	switch {
-	case r.Directory != "":
-		return fmt.Sprintf("the disks of backup %d in %s:%s, made at %s", b.Backup, b.Host, r.Directory, when)
+	case directory != "":
+		return fmt.Sprintf("the disks of backup %d in %s:%s, made at %s", b.Backup, b.Host, directory, when)
 	case b.Memory:
-		return fmt.Sprintf("the disks and the memory of the snapshot %s on %s, made at %s", r.Snapshot, b.Host, when)
-	case r.Snapshot != "":
-		return fmt.Sprintf("the disks of the snapshot %s on %s, made at %s", r.Snapshot, b.Host, when)
+		return fmt.Sprintf("the disks and the memory of the snapshot %s on %s, made at %s", snapshot, b.Host, when)
+	case snapshot != "":
+		return fmt.Sprintf("the disks of the snapshot %s on %s, made at %s", snapshot, b.Host, when)
 	}
 	return fmt.Sprintf("a copy of the disks of %s on %s", name, b.Host)
 }

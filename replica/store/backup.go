@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"runtime"
 	"slices"
@@ -62,7 +63,7 @@ func (s *Store) backUp(ctx context.Context, to []Target, tell func(done, all int
 	if len(to) != len(disks) {
 		return fmt.Errorf("%d targets for a backup of %d disks", len(to), len(disks))
 	}
-	sizes := sizesOf(disks) // a disk that grows meanwhile is copied as it was
+	sizes := sizesOf(disks) // the daemon discards the backup if a disk is added or grows meanwhile
 	if !s.gate.follow(sizes) {
 		return ErrBackupRuns
 	}
@@ -206,6 +207,9 @@ type Waiting interface{ Near() error }
 func (b *backup) near() error {
 	for _, t := range b.to {
 		if w, waits := t.(Waiting); waits {
+			if err := b.catchUp(); err != nil {
+				return err
+			}
 			if err := w.Near(); err != nil {
 				return err
 			}
@@ -213,6 +217,23 @@ func (b *backup) near() error {
 		}
 	}
 	return nil
+}
+
+// catchUp copies what has changed until little is left or the backlog stops shrinking. The first pass may have taken
+// hours, and file systems must not stay frozen while its backlog is copied.
+func (b *backup) catchUp() error {
+	for before := math.MaxInt; ; {
+		todo := b.changed()
+		for _, c := range todo {
+			if err := b.again(c); err != nil {
+				return err
+			}
+		}
+		if len(todo)*chunkBytes <= backupLast || len(todo) > before/8*7 {
+			return nil
+		}
+		before = len(todo)
+	}
 }
 
 // Dated is a Target that keeps the time of the backup. It is told before Sync.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,10 +103,8 @@ func (g *gate) take() (all []chunk) {
 	defer g.mu.Unlock()
 	for disk, words := range g.written {
 		for i, w := range words {
-			for bit := range 64 {
-				if w&(1<<bit) != 0 {
-					all = append(all, chunk{disk, int64(i*64+bit) << chunkBits})
-				}
+			for ; w != 0; w &= w - 1 {
+				all = append(all, chunk{disk, int64(i*64+bits.TrailingZeros64(w)) << chunkBits})
 			}
 		}
 		clear(words)

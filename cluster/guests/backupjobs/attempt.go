@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -24,6 +25,7 @@ type attempt struct {
 	plan   backupplan.Plan // as it was at the beginning
 	day    string
 	claim  backupplan.Claim
+	mount  string // of the plan's directory
 	cancel context.CancelCauseFunc
 }
 
@@ -31,7 +33,7 @@ type attempt struct {
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: d.state.Plan.Plan, day: d.state.Day(now)}
-	if j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
+	if _, busy := j.p.Desk.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
 		return
 	}
 	t.claim = d.state.Begin(j.p.Config.Name, now)
@@ -49,6 +51,7 @@ func (j *Jobs) begin(ctx context.Context, d due) {
 		j.mu.Lock()
 		delete(j.planned, d.guest.Guest)
 		j.mu.Unlock()
+		j.p.Catalog.Refresh(d.guest.Guest)
 	})
 }
 
@@ -89,6 +92,9 @@ func (t *attempt) run(ctx, work context.Context) {
 			return errClaimLost
 		case failure == nil:
 			s.Succeed(b)
+			if s.Plan != nil && s.Plan.Directory == t.plan.Directory {
+				s.SetMount(t.claim.Host, t.mount)
+			}
 		case errors.Is(failure, errStopped):
 			s.Stop()
 		default:
@@ -107,34 +113,49 @@ func (t *attempt) run(ctx, work context.Context) {
 
 // make copies the guest's disks into the folder whose turn it is, and reads them back if the plan says so.
 func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
-	folder, err := inFolders(ctx, t, func(f backups.Folders) (string, error) {
+	s := t.State(&t.guest)
+	if t.mount = t.mountHere(ctx, t.plan.Directory); t.mount != "" {
+		if err := s.CheckMount(t.claim.Host, t.mount); err != nil {
+			return b, err
+		}
+	}
+	b, folder, err := t.write(ctx, s.NewSeries)
+	if errors.Is(err, backups.ErrOtherGuest) { // the guest's UUID has changed since 0.3.0 wrote the series
+		b, folder, err = t.write(ctx, true)
+	}
+	b.Planned, b.Checked = true, t.plan.Check
+	switch {
+	case errors.Is(err, restores.ErrCancelled):
+		return b, errStopped
+	case errors.Is(err, backups.ErrDamaged): // unless the folder is known for damaged, each further attempt meets the same
+		return b, cmp.Or(t.readBack(ctx, folder), err)
+	case err == nil && t.plan.Check:
+		return b, t.readBack(ctx, folder)
+	}
+	return b, err
+}
+
+// write makes a backup in the newest series, or in a new one.
+func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, folder string, err error) {
+	folder, err = inFolders(ctx, t, func(f backups.Folders) (string, error) {
 		all, err := f.List(ctx)
 		if err != nil {
 			return "", err
 		}
-		if t.plan.Continues(series(all)) {
+		if t.plan.Continues(series(all)) && (!full || all[len(all)-1].Backups == 0) {
 			return all[len(all)-1].Name, nil
 		}
 		return f.Add(all, t.day)
 	})
 	if err != nil {
-		return b, fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
+		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
 	}
-	job, err := t.p.Keepers.Keeper(t.guest.Guest).Backup(ctx, filepath.Join(t.plan.Directory, folder), true)
-	if err != nil {
-		return b, err
+	dir := filepath.Join(t.plan.Directory, folder)
+	run, err := t.p.Desk.BeginBackup(ctx, restores.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, Planned: true, Operator: "schedule"})
+	if err == nil {
+		b, err = t.await(ctx, dir, run)
 	}
-	b, err = t.await(ctx, job)
-	b.Planned, b.Checked = true, t.plan.Check
-	switch {
-	case errors.Is(err, backups.ErrDamaged): // unless the folder is known for damaged, each further attempt meets the same
-		return b, cmp.Or(t.readBack(ctx, folder), err)
-	case err != nil:
-		return b, errors.Join(err, job.Stop())
-	case t.plan.Check:
-		return b, t.readBack(ctx, folder)
-	}
-	return b, nil
+	return b, folder, err
 }
 
 // readBack checks a folder, and has people see that.
@@ -162,18 +183,18 @@ func (t *attempt) prune(ctx context.Context) error {
 		return nil
 	}
 	_, err := inFolders(ctx, t, func(f backups.Folders) (any, error) {
-		all, err := f.List(ctx)
-		if err != nil {
+		doomed, err := expired(ctx, f, &plan.Plan)
+		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan { // reading back takes hours, too
 			return nil, err
 		}
 		var errs error
-		for _, old := range all[:plan.Expired(series(all))] {
+		for _, old := range doomed {
 			// Where the event log can't be written, nobody could tell later why backups are gone.
 			detail := map[string]any{"outcome": "deleting", "path": filepath.Join(plan.Directory, old.Name), "backups": old.Backups}
 			if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
 				return nil, err
 			}
-			errs = errors.Join(errs, f.Remove(old.Name))
+			errs = errors.Join(errs, f.Remove(old.Name), t.p.Catalog.Deleted(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name)))
 		}
 		return nil, errs
 	})

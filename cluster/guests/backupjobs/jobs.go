@@ -2,7 +2,7 @@
 // package backupplan. Schedules for snapshots are carried out in the same way (snapshots.go).
 //
 // Invariants. A planned backup begins after the cluster has taken this host's claim, and is given up when the claim is gone. Old backups are deleted
-// only after the cluster knows of a new good one. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
+// only after the cluster knows of a new good one, and those that remain have been read back. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
 // end.
 package backupjobs
 
@@ -22,8 +22,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -50,6 +51,8 @@ type Parts struct {
 	Gossip    *gossip.List
 	Peers     *peers.Client
 	Keepers   *keeper.Host
+	Desk      *restores.Desk
+	Catalog   *catalog.Catalog
 	Operators *operators.Log
 	Records   *records.Recorder
 	Events    *audit.Log // for what has to be logged before it is done
@@ -208,12 +211,13 @@ func noteBackup(r *records.Recorder, guest, outcome string, detail map[string]an
 }
 
 // ByHand begins a backup on this host that somebody has ordered. All members hear of it when it is whole.
-func (j *Jobs) ByHand(ctx context.Context, guest, dir string, series bool) error {
+func (j *Jobs) ByHand(ctx context.Context, o restores.BackupOrder) error {
+	guest := o.Guest
 	a, err := j.p.Node.Find(guest)
 	if err != nil {
 		return err
 	}
-	job, err := j.p.Keepers.Keeper(guest).Backup(ctx, dir, series)
+	run, err := j.p.Desk.BeginBackup(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -228,9 +232,9 @@ func (j *Jobs) ByHand(ctx context.Context, guest, dir string, series bool) error
 	j.p.Tasks.Begin(func() {
 		defer count(-1)
 		ctx := j.p.Tasks.Context()
-		b, err := j.await(ctx, job)
+		b, err := j.await(ctx, o.Directory, run)
 		if err != nil {
-			return // whoever has ordered it hears that from the process
+			return // whoever has ordered it hears that from the process or the job
 		}
 		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
 			j.p.Log.Info("the cluster has not heard of a backup", zap.String("guest", guest), zap.Error(err))
@@ -240,10 +244,12 @@ func (j *Jobs) ByHand(ctx context.Context, guest, dir string, series bool) error
 }
 
 // await waits for the end of a backup.
-func (j *Jobs) await(ctx context.Context, job *process.BackupJob) (backupplan.Backup, error) {
-	made, err := tasks.UnlessHung(ctx, func() (process.BackupMade, error) { return job.Wait(ctx) })
+func (j *Jobs) await(ctx context.Context, dir string, run restores.BackupRun) (backupplan.Backup, error) {
+	began := time.Now()
+	made, err := tasks.UnlessHung(ctx, func() (restores.BackupResult, error) { return run(ctx) })
 	return backupplan.Backup{
-		At: made.At.UTC().Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: job.Dir, Number: made.Number, Bytes: made.Bytes, Seconds: made.Took.Seconds(),
+		At: made.Time.Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: dir, Number: made.Number, Bytes: made.Bytes, Seconds: time.Since(began).Seconds(),
+		Stopped: made.Stopped, Term: pact.Term(made.Term),
 	}, err
 }
 
@@ -256,7 +262,7 @@ func (j *Jobs) StopHere(ctx context.Context, guest string) error {
 		mine.cancel(errStopped)
 		return nil
 	}
-	return j.p.Keepers.Keeper(guest).StopBackup(ctx)
+	return j.p.Desk.StopBackup(ctx, guest)
 }
 
 var (

@@ -111,7 +111,10 @@ func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Pla
 	if err := j.p.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p, "before": s.Plan}); err != nil {
 		return err
 	}
-	return j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operators.Name(operator))
+	if err := j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operators.Name(operator)); err != nil {
+		return err
+	}
+	return j.recordMounts(ctx, a, p.Directory)
 }
 
 // HasPlan refuses an order about the plan of a guest that has none.
@@ -148,8 +151,8 @@ func (j *Jobs) CheckRun(a *pact.Assignment) error {
 		return j.HasPlan(a)
 	case s.Claim != nil:
 		return fmt.Errorf("%w: %s is making the plan's backup already", refusal.ErrRefused, s.Claim.Host)
-	case !a.Runs():
-		return fmt.Errorf("%w: the guest does not run, and is backed up only while it does", refusal.ErrRefused)
+	case len(backupplan.Sources(a)) == 0:
+		return fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", refusal.ErrRefused)
 	case s.Plan.Host != "" && !slices.Contains(backupplan.Sources(a), s.Plan.Host):
 		return fmt.Errorf("%w: the plan's host %s holds no whole copy of the guest just now", refusal.ErrRefused, s.Plan.Host)
 	}

@@ -20,15 +20,15 @@ import (
 // Snapshots carries out the schedules for snapshots. None has a directory of its own, so a host makes one at a time.
 type Snapshots struct{ jobs *Jobs }
 
-// NewSnapshots makes Snapshots, which desk makes and deletes.
-func NewSnapshots(p Parts, desk *restores.Desk) *Snapshots {
+// NewSnapshots makes Snapshots.
+func NewSnapshots(p Parts) *Snapshots {
 	return &Snapshots{newJobs(p, chore{
 		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
 		read: func(a *pact.Assignment, plan, record board.Document) backupplan.State {
 			return snapshotplan.Read(a, plan, record).Rounds
 		},
 		make: func(t *attempt, ctx context.Context) (backupplan.Backup, error) {
-			n, err := desk.MakePlanned(ctx, &t.guest)
+			n, err := p.Desk.MakePlanned(ctx, &t.guest)
 			if errors.Is(err, restores.ErrCancelled) {
 				err = errStopped
 			}

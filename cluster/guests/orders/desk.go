@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -129,7 +130,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 	case link.OrderReset, link.OrderDump, link.OrderRelease, link.OrderSuspend:
 		return k.TellPrimary(ctx, link.Order{Kind: o.Kind, Path: o.Path})
 	case link.OrderBackup, BackupSeries:
-		return d.p.Backups.ByHand(ctx, o.Guest, o.Path, o.Kind == BackupSeries)
+		return d.p.Backups.ByHand(ctx, restores.BackupOrder{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, Job: o.Job, Operator: o.Operator})
 	case link.OrderBackupStop:
 		return d.p.Backups.StopHere(ctx, o.Guest)
 	case link.OrderExportStop:

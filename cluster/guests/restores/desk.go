@@ -1,7 +1,7 @@
 // Package restores has a host restore a guest's disks, clone a guest, and make and delete snapshots. All of these copy the disks of one moment:
 //
 //	from   a backup in a directory, a snapshot, a guest that is stopped, a guest that runs (by a backup that is thrown away afterwards)
-//	to     a guest that is stopped, a new guest (restore.go), a snapshot (snapshot.go)
+//	to     a guest that is stopped, a new guest (restore.go), a snapshot (snapshot.go), a backup (backup.go)
 //
 // Each is a job that goes on beside the order. Which host does it, and with which new guest, package guests decides.
 //
@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -42,6 +44,7 @@ const (
 	Look   = "look"            // what the origin holds; nothing changes
 	Cancel = "cancel-disk-job" // the guest's job
 	Forget = "delete-snapshot"
+	Import = "scan-backups" // add the backups in a directory to the restore points
 )
 
 // Origin says which disks of a guest are meant. Without Directory and Snapshot they are those that it has now.
@@ -50,6 +53,8 @@ type Origin struct {
 	Directory string `json:"directory,omitempty"`
 	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0: the newest
 	Snapshot  string `json:"snapshot,omitempty"`
+	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
+	Point string `json:"point,omitempty"`
 }
 
 // Order is an operator's, to the host that has to carry it out.
@@ -74,6 +79,15 @@ type Order struct {
 	Memory  bool `json:"memory,omitempty"`
 	planned bool // by the guest's schedule, which this host follows
 
+	// UndoHost keeps the disks that a restore replaces; "": none does.
+	UndoHost string `json:"undo_host,omitempty"`
+	// NewHosts replace the guest's hosts, which don't include the restoring one.
+	NewHosts []string `json:"new_hosts,omitempty"`
+	// List has a Look return only Found.Points.
+	List   bool   `json:"list,omitempty"`
+	target string // directory of a backup
+	undo   bool   // the snapshot is an undo point
+	held   bool   // a restore on this host holds the guest already
 	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
 	Index    uint64         `json:"index,omitempty"`
 	Operator string         `json:"operator,omitempty"`
@@ -108,6 +122,7 @@ type Parts struct {
 	Node       *consensus.Node
 	Keepers    *keeper.Host
 	Agents     *agents.Agents
+	Catalog    *catalog.Catalog
 	Peers      *peers.Client
 	Records    *records.Recorder
 	Log        *operators.Log
@@ -119,17 +134,19 @@ type Desk struct {
 	p     Parts
 	shelf *snapshots.Shelf
 
-	mu   sync.Mutex
-	jobs map[string]*job // the last one of each guest
+	mu    sync.Mutex
+	jobs  map[string]*job    // the last one of each guest
+	undos map[string]undoJob // likewise
 }
 
 // New makes a Desk, which takes up what an earlier daemon has left. That comes before any guest's process is started.
 func New(p Parts) *Desk {
-	d := &Desk{p: p, jobs: map[string]*job{}}
+	d := &Desk{p: p, jobs: map[string]*job{}, undos: map[string]undoJob{}}
 	var err error
 	if d.shelf, err = snapshots.Open(p.Config.Name, p.Config.StateDir); err != nil {
 		d.fault("snapshots can't be read, and are not listed", err)
 	}
+	p.Catalog.AddSource(d.locations)
 	d.resume()
 	p.Tasks.Begin(d.tend)
 	return d
@@ -145,7 +162,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err err
 	}
 	o.Signed = d.p.Signatures.Sign(ctx, host, Call, o)
 	send := d.p.Peers.Tell
-	if o.Kind == Look {
+	if o.Kind == Look || o.Kind == saveUndo {
 		send = d.p.Peers.Ask
 	}
 	err = send(ctx, host, Call, o, &f)
@@ -162,7 +179,7 @@ func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if o.Kind != Look {
+	if !slices.Contains([]string{Look, Import, saveUndo, discardUndo}, o.Kind) {
 		if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
 			return nil, err
 		}
@@ -183,7 +200,20 @@ func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
 	}
 	switch o.Kind {
 	case Look:
+		if o.List {
+			return d.list(ctx, o.From)
+		}
 		return d.look(ctx, o.From)
+	case Import:
+		if _, err := d.list(ctx, o.From); err != nil {
+			return Found{}, err
+		}
+		err := d.p.Catalog.Import(ctx, o.Guest, o.From.Directory)
+		return Found{Index: d.p.Node.Applied()}, err
+	case saveUndo:
+		return Found{Undo: d.saveUndo(o)}, nil
+	case discardUndo:
+		return Found{}, d.discardUndo(ctx, o)
 	case Cancel:
 		return Found{}, d.cancel(o.Guest)
 	case Forget:

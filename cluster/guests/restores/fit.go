@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -73,6 +74,16 @@ type Found struct {
 	// Restores and Snapshots are the room that the host has for each.
 	Restores  Room `json:"restores"`
 	Snapshots Room `json:"snapshots"`
+
+	// Point is the ID of the backup or snapshot, and Points are those in a directory.
+	Point  string               `json:"point,omitempty"`
+	Points []restorepoint.Point `json:"points,omitempty"`
+	// KnowsPoints is false for a host that runs 0.3.0, which ignores Order.List, UndoHost and NewHosts.
+	KnowsPoints bool `json:"knows_points,omitempty"`
+	// Index is that of the Raft log after an Import.
+	Index uint64 `json:"index,omitempty"`
+	// Undo is the progress of an undo point.
+	Undo hostinfo.DiskJob `json:"undo,omitzero"`
 }
 
 // Fits says why a guest can't get these disks. notes say what is different from what one may expect.

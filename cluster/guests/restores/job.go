@@ -94,7 +94,7 @@ func (d *Desk) begin(o Order, work func(context.Context, *job) error) error {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, Busy(last.now()))
 	}
 	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())
-	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{ID: o.ID, Kind: o.Kind, Host: d.p.Config.Name, Guest: o.Guest}}
+	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{ID: o.ID, Kind: o.Kind, Host: d.p.Config.Name, Guest: o.Guest, Directory: o.target}}
 	if o.From.Guest != o.Guest {
 		j.told.Of = o.From.Guest
 	}
@@ -115,7 +115,9 @@ func (d *Desk) end(j *job, err error) {
 	if j.Kind == hostinfo.JobSnapshot {
 		kind = audit.GuestSnapshot
 	}
-	detail["what"] = j.Kind
+	if detail["what"] = j.Kind; j.Kind == hostinfo.JobBackup {
+		kind, detail = audit.GuestBackup, map[string]any{"path": j.target}
+	}
 	if err != nil {
 		detail["error"] = err.Error()
 	}

@@ -41,7 +41,7 @@ type memory struct {
 }
 
 func (m *memory) Moment(pause time.Duration) {
-	m.of.Memory, m.of.Time, m.of.PauseSeconds = true, time.Now().UTC(), pause.Seconds()
+	m.of.Memory, m.of.PauseSeconds = true, pause.Seconds()
 	m.j.step("copies the memory")
 }
 
@@ -70,9 +70,11 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 		}
 		return unchanged()
 	})()
-	if err := d.backUp(ctx, j, a, dir, nil, m); err != nil {
+	c, err := d.backUp(ctx, j, a.Guest, dir, nil, m)
+	if err != nil {
 		return err
 	}
+	n.Time, n.State = c.Time, c.GuestState
 	return errors.Join(unchanged(), m.Finish())
 }
 

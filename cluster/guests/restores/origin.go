@@ -29,6 +29,10 @@ type opened struct {
 	disks  map[string]backups.Source // by disks.Name
 	memory *snapshots.Memory         // nil: none
 	close  func()
+	guest  pact.Assignment // whose present disks they are
+	// path is the directory of a backup or snapshot, in which recordDamage notes what reading has run into.
+	path         string
+	recordDamage func() bool
 }
 
 // each does something with all disks, and tells how far all of it is.
@@ -51,6 +55,25 @@ func (o *opened) each(j *job, s pact.Spec, do func(i int, from backups.Source, t
 		done += from.Size()
 	}
 	return nil
+}
+
+// copyTo writes the disks into a set, and closes that.
+func (o *opened) copyTo(ctx context.Context, j *job, set *backups.Set) error {
+	defer set.Close()
+	if err := set.Describe(*o.Description); err != nil {
+		return err
+	}
+	j.step("copies the disks")
+	return o.each(j, o.Description.Spec, func(i int, disk backups.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
+}
+
+// list finds the backups in the directory of an origin.
+func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
+	points, err := d.p.Catalog.Scan(ctx, from.Guest, from.Directory)
+	if err != nil {
+		return Found{}, fmt.Errorf("%w: open the directory of the backup: %w", refusal.ErrRefused, err)
+	}
+	return Found{Points: points, KnowsPoints: true}, nil
 }
 
 // look finds out what an origin holds.
@@ -85,14 +108,22 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 
 // open opens the disks of an origin. The guest's present ones are of one moment only while it is held (holdStopped).
 func (d *Desk) open(from Origin) (*opened, error) {
+	o, err := d.openByName(from)
+	if err == nil && from.Point != "" && o.Point != from.Point {
+		o.close()
+		return nil, fmt.Errorf("restore point %s has been replaced by another one: choose again from the list", plain.Shell(from.Point))
+	}
+	return o, err
+}
+
+func (d *Desk) openByName(from Origin) (*opened, error) {
 	switch {
 	case from.Directory != "":
 		dir, err := d.p.Config.DumpTargets().OpenDir(from.Directory)
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}
-		defer dir.Close()
-		return openBackup(dir, from.Guest, from.Backup)
+		return openBackup(dir, from.Directory, from.Guest, from.Backup)
 	case from.Snapshot != "":
 		n, err := d.find(from.Guest, from.Snapshot)
 		if err != nil {
@@ -140,20 +171,22 @@ func openOwn(path, guest string) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer dir.Close()
-	o, err := openBackup(dir, guest, 0)
+	o, err := openBackup(dir, path, guest, 0)
 	if err == nil {
 		o.Backup = 0 // its number says nothing
 	}
 	return o, err
 }
 
-func openBackup(dir *os.Root, guest string, number int) (*opened, error) {
+// openBackup opens a backup in the directory at path. dir is closed with the result.
+func openBackup(dir *os.Root, path, guest string, number int) (*opened, error) {
 	w, err := backups.OpenWhole(dir, guest, number)
 	if err != nil {
+		dir.Close()
 		return nil, err
 	}
-	o := newOpened(Found{Backup: w.Number, Time: w.Time, Description: w.Description}, func() { w.Close() })
+	o := newOpened(Found{Backup: w.Number, Time: w.Time, Description: w.Description, Point: w.ID(path)}, func() { w.Close(); dir.Close() })
+	o.path, o.recordDamage = path, func() bool { return w.RecordDamage(dir) }
 	for name, c := range w.Disks {
 		o.add(name, c)
 	}
@@ -161,7 +194,7 @@ func openBackup(dir *os.Root, guest string, number int) (*opened, error) {
 }
 
 func newOpened(f Found, end func()) *opened {
-	f.Disks = map[string]uint64{}
+	f.Disks, f.KnowsPoints = map[string]uint64{}, true
 	return &opened{Found: f, disks: map[string]backups.Source{}, close: end}
 }
 
@@ -204,6 +237,9 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 
 // hold keeps a guest that does not run from starting on this host, and waits until its last process here has ended.
 func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
+	if j.held {
+		return func() {}, nil
+	}
 	j.step("waits for the disks of " + guest)
 	release, err = d.p.Keepers.Hold(ctx, guest, Busy(j.now()).Error())
 	if err != nil {
@@ -230,8 +266,11 @@ func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened
 	if err != nil {
 		return nil, err
 	}
-	a, err := d.p.Node.Find(guest)
-	if err == nil && a.Runs() {
+	began := time.Now().UTC()
+	a, err := d.p.Node.ReadGuest(ctx, guest) // it may have been started elsewhere while this host was cut off
+	if err != nil {
+		err = d.unconfirmed(err)
+	} else if a.Runs() {
 		err = errStarted
 	}
 	if err == nil {
@@ -240,6 +279,10 @@ func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened
 	if err != nil {
 		release()
 		return nil, err
+	}
+	o.guest, o.Description.Capture = a, d.now(a, hostinfo.WasStopped)
+	if o.Description.Time = began; a.Suspended.Stands() {
+		o.Description.GuestState = hostinfo.WasRunning
 	}
 	files := o.close
 	o.close = func() { files(); release() }
@@ -263,7 +306,7 @@ func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir) // what is open stays until it is closed
-	if err := d.backUp(ctx, j, a, dir, nil, nil); err != nil {
+	if _, err := d.backUp(ctx, j, a.Guest, dir, nil, nil); err != nil {
 		return nil, err
 	}
 	return openOwn(dir, a.Guest)

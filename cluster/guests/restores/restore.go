@@ -1,6 +1,7 @@
 package restores
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -40,11 +42,15 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
+	staged.Hosts = j.NewHosts
 	end := j.watch(ctx, func() error {
 		_, _, err := d.target(j.Order)
 		return errors.Join(err, full(disks.StagingDir(d.p.Config)))
 	})
-	_, err = tasks.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
+	err = d.stageWithUndo(ctx, j, func() error {
+		_, err := tasks.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
+		return err
+	})
 	end()
 	if err == nil || ctx.Err() != nil {
 		err = j.commit(ctx) // which says why it was stopped
@@ -102,7 +108,44 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		}
 	}
 	j.step("writes the disks")
-	return from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
+	err = from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
+	if from.recordDamage != nil && from.recordDamage() {
+		d.p.Catalog.Publish(ctx, j.From.Guest, from.path)
+	}
+	return err
+}
+
+// propose asks the cluster to accept staged disks. A host that is not among the guest's joins them first, and another
+// one can only leave afterwards, when it no longer has the current disks. Calling it again changes nothing.
+func (d *Desk) propose(ctx context.Context, s *disks.Staged) (pact.Verdict, error) {
+	self, guest := d.p.Config.Name, s.Command.Guest
+	setHosts := func(a pact.Assignment, hosts []string) error {
+		if s.Hosts == nil || a.Created != s.Command.Restoration.Created || slices.Equal(hosts, a.Spec.Hosts) {
+			return nil
+		}
+		_, err := d.p.Node.Propose(ctx, pact.Command{Kind: pact.SetHosts, Guest: guest, ID: consensus.NewID(), Term: a.Term, Hosts: hosts, Operator: s.Command.Operator})
+		return err // after a refusal the restore is refused too, or the guest keeps a spare host
+	}
+	if s.Hosts != nil && !d.p.Node.Current() {
+		return pact.Verdict{}, consensus.ErrNoQuorum
+	}
+	before, _ := d.p.Node.Guest(guest)
+	joins := before.Term == s.Command.Term && !slices.Contains(before.Spec.Hosts, self)
+	if joins {
+		if err := setHosts(before, append(slices.Clone(before.Spec.Hosts), self)); err != nil {
+			return pact.Verdict{}, err
+		}
+	}
+	v, err := d.p.Node.Propose(ctx, s.Command)
+	switch {
+	case err != nil:
+		return v, err
+	case v.Applied:
+		err = setHosts(v.Assignment, s.Hosts)
+	case joins:
+		err = setHosts(v.Assignment, before.Spec.Hosts)
+	}
+	return v, cmp.Or(err, d.p.Node.WaitApplied(ctx, v.Index))
 }
 
 // finish asks the cluster whether it wants disks that are whole, and puts them in their place if it does. It does not give up: the guest may have
@@ -114,9 +157,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 	for {
 		ask, end := context.WithTimeout(ctx, askTime)
 		var err error
-		if v, err = d.p.Node.Propose(ask, s.Command); err == nil { // the same command once more changes nothing
-			err = d.p.Node.WaitApplied(ask, v.Index)
-		}
+		v, err = d.propose(ask, s)
 		end()
 		if err == nil && d.p.Node.Current() {
 			break

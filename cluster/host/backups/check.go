@@ -42,9 +42,6 @@ func Check(ctx context.Context, path string, tell func(done, total int64)) ([]Ch
 		return nil, err
 	}
 	defer dir.Close()
-	if tell == nil {
-		tell = func(int64, int64) {}
-	}
 	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), tell: tell}
 	if only != "" {
 		if chain, err := openChain(dir, only); err == nil {
@@ -88,8 +85,8 @@ type check struct {
 
 	tell        func(done, total int64)
 	done, total int64
-	// skipsData has it read only what says which images a backup consists of.
-	skipsData bool
+	// maxAge is how old a recorded verification may be to stand in for reading an image.
+	maxAge time.Duration
 }
 
 // all reads the images of a directory.
@@ -111,7 +108,9 @@ func (c *check) expect(name string) {
 type checkedImage struct {
 	Checked
 	head
-	depth int // so many images it consists of
+	depth     int // so many images it consists of
+	fileBytes int64
+	verified  time.Time // the oldest verification among them
 }
 
 // image reads an image, after those that it builds on.
@@ -124,10 +123,13 @@ func (c *check) image(name string) *checkedImage {
 	i, err := openImage(c.dir, name)
 	if err == nil {
 		defer i.file.Close()
-		r.head = i.head
+		r.head, r.fileBytes = i.head, i.fileBytes
 		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.before
 		r.depth, err = c.base(i)
 		err = cmp.Or(c.data(i, r), err)
+		if parent := c.known[i.before]; parent != nil {
+			r.verified = earlier(r.verified, parent.verified)
+		}
 	}
 	if err != nil {
 		r.Error = strings.TrimPrefix(err.Error(), name+": ")
@@ -138,16 +140,24 @@ func (c *check) image(name string) *checkedImage {
 
 // data compares what an image has of its disk with the sums.
 func (c *check) data(i *image, r *checkedImage) error {
-	if c.skipsData {
+	if last := lastVerification(c.dir, i); c.maxAge == Never || time.Since(last.Time).Abs() < c.maxAge {
+		if r.verified = last.Time; last.Damage != "" {
+			return errors.New(last.Damage)
+		}
 		return nil
 	}
 	// What was written a moment ago would come from this machine's memory, whatever has arrived on the medium.
 	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED)
-	return i.verify(c.ctx, func(n int64) {
+	err := i.verify(c.ctx, func(n int64) {
 		r.ReadBytes += uint64(n)
-		c.done += n
-		c.tell(c.done, max(c.done, c.total))
+		if c.done += n; c.tell != nil {
+			c.tell(c.done, max(c.done, c.total))
+		}
 	})
+	if c.ctx.Err() == nil {
+		r.verified = recordVerification(c.dir, i, err).Time
+	}
+	return err
 }
 
 // base says of how many images a backup consists, and what is wrong with the one before.

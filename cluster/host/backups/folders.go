@@ -76,7 +76,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		}
 		folder := Folder{Name: e.Name(), number: l.Number}
 		var damage error
-		folder.whole, damage, err = f.check(ctx, dir, false)
+		folder.whole, damage, err = f.check(ctx, dir, Never)
 		folder.Backups = len(folder.whole)
 		_, unmarked := dir.Lstat(damagedFile)
 		dir.Close()
@@ -142,12 +142,12 @@ func (f Folders) images(dir *os.Root) ([]found, error) {
 }
 
 // check finds the whole backups of a folder, and says what is wrong with the first one that is not.
-func (f Folders) check(ctx context.Context, dir *os.Root, data bool) (whole map[int]*dates, damage, err error) {
+func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) (whole map[int]*dates, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), tell: func(int64, int64) {}, skipsData: !data}
+	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), maxAge: maxAge}
 	c.all(files)
 	good := map[int]bool{}
 	for _, file := range files {
@@ -217,13 +217,16 @@ func create(dir *os.Root, name string, content []byte) error {
 }
 
 // Verify reads all of a folder back. If something is wrong with it, it counts as damaged from then on.
-func (f Folders) Verify(ctx context.Context, name string) error {
+func (f Folders) Verify(ctx context.Context, name string) error { return f.VerifyOlder(ctx, name, 0) }
+
+// VerifyOlder is Verify without the images that were verified within maxAge.
+func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Duration) error {
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	_, damage, err := f.check(ctx, dir, true)
+	_, damage, err := f.check(ctx, dir, maxAge)
 	if err != nil || damage == nil {
 		return err
 	}
@@ -246,6 +249,9 @@ func (f Folders) Remove(name string) error {
 		if err := dir.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s/%s: %w", name, file, cause(err))
 		}
+	}
+	if err := dir.RemoveAll(verificationDir); err != nil {
+		return fmt.Errorf("%s: %w", name, cause(err))
 	}
 	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // which ENOTEMPTY is, too
 		return fmt.Errorf("%s: %w", name, cause(err))

@@ -24,6 +24,9 @@ type image struct {
 	// now is the table of at that was read last; at is -1 before.
 	now *table
 	at  int
+
+	fileBytes int64
+	damage    error // the last checksum mismatch
 }
 
 // openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
@@ -67,6 +70,7 @@ func (i *image) open() error {
 		return fmt.Errorf("%w: its tables are not as they were written", ErrDamaged)
 	}
 	i.begin, i.sums = make([]uint64, n), make([]digest, n)
+	i.fileBytes = info.Size()
 	room := info.Size()
 	for k := range n {
 		i.begin[k], i.sums[k] = be.Uint64(first[k*8:]), digest(sums[k*sha256.Size:])
@@ -117,7 +121,8 @@ func (i *image) table(part int) (*table, error) {
 		return nil, fmt.Errorf("%s: %w", i.name, err)
 	}
 	if digest(sha256.Sum256(i.now[:])) != i.sums[part] {
-		return nil, fmt.Errorf("%s: %w: the table at byte %d is not as it was written", i.name, ErrDamaged, at)
+		i.damage = fmt.Errorf("%s: %w: the table at byte %d is not as it was written", i.name, ErrDamaged, at)
+		return nil, i.damage
 	}
 	i.at = part
 	return i.now, nil
@@ -135,7 +140,8 @@ func (i *image) cluster(t *table, k int64, to []byte) error {
 		return fmt.Errorf("%s: %w", i.name, err)
 	}
 	if sum := sumOf(to); string(sum[:]) != string(t.sum(k)) {
-		return fmt.Errorf("%s: %w: the data at byte %d are not as they were written", i.name, ErrDamaged, at)
+		i.damage = fmt.Errorf("%s: %w: the data at byte %d are not as they were written", i.name, ErrDamaged, at)
+		return i.damage
 	}
 	return nil
 }

@@ -24,6 +24,11 @@ func Receive(set *Set, conn *os.File) error {
 		if err != nil {
 			return err
 		}
+		if set.Check != nil {
+			if err := set.Check(); err != nil {
+				return errors.Join(err, r.Answer("", err))
+			}
+		}
 		disk := int(h.Disk)
 		switch h.Kind {
 		case link.StreamSize:
@@ -40,14 +45,8 @@ func Receive(set *Set, conn *os.File) error {
 		case link.StreamMoment, link.StreamMemory:
 			err = set.takeMemory(h, data)
 		case link.StreamEnd:
-			if h.Offset > 0 { // a process of an earlier version does not say
-				set.date(time.Unix(h.Offset, 0))
-			}
-			if set.Past != nil {
-				set.Past()
-			}
 			var note string
-			if note, err = set.Finish(disk); err == nil {
+			if note, err = set.end(h); err == nil {
 				err = r.Answer(note, nil)
 			}
 		default:
@@ -57,6 +56,23 @@ func Receive(set *Set, conn *os.File) error {
 			return errors.Join(err, r.Answer("", err))
 		}
 	}
+}
+
+// end handles the end of a disk in the stream.
+func (s *Set) end(h link.StreamHeader) (note string, err error) {
+	if h.Offset > 0 { // a process of an earlier version does not say
+		s.date(time.Unix(h.Offset, 0))
+	}
+	if s.Past != nil {
+		s.Past()
+	}
+	if confirm := s.Confirm; confirm != nil {
+		s.Confirm = nil
+		if err := confirm(uint64(h.Bytes)); err != nil {
+			return "", err
+		}
+	}
+	return s.Finish(int(h.Disk))
 }
 
 // Memory takes the image of a guest's memory, which is of the same moment as the disks.

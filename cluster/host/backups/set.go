@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +28,14 @@ type Set struct {
 	left   int       // so many are not whole yet
 	about  string    // Describe
 	asOf   time.Time // the time in all of its images; zero: none has ended yet
+	raw    bool      // see BeginRaw
+	named  bool      // all images have their final names
+	// Confirm is called once, when all data has arrived and before any image is finished. An error discards the backup.
+	// Stored is called when the backup is complete, before the process is told so. Both may be nil.
+	Confirm func(epoch uint64) error
+	Stored  func()
+	// Check is called before each message of the stream. An error aborts the backup. It may be nil.
+	Check func() error
 	// Near is called when the moment of the backup is near (link.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
 	Near, Past func()
 	// Memory takes the guest's memory, where that was asked for.
@@ -40,6 +50,7 @@ type disk struct {
 	why    string // the image is a full copy though there are others
 	whole  bool   // nobody writes to it any more
 	bytes  int64  // of the image, once it is whole
+	rawEnd int64  // end of the data written to a raw file
 }
 
 // Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
@@ -159,14 +170,25 @@ func (s *Set) Resize(number int, size int64) error {
 		var err error
 		if base, err = openChain(s.dir, imageName(d.name, d.newest)); err != nil {
 			d.why = err.Error()
-		} else if d.why = fits(base, size); d.why != "" {
+		} else if d.why = cmp.Or(recordedDamage(s.dir, base), fits(base, size)); d.why != "" {
 			base.Close()
 			base = nil
 		}
 	}
 	d.writer = newWriter(d.file, size, base)
-	d.writer.about = s.about
+	if s.raw {
+		return d.wrap(d.file.Truncate(size))
+	}
 	return nil
+}
+
+// Size returns the size that Resize has given a disk; 0 if none.
+func (s *Set) Size(number int) int64 {
+	d, err := s.disk(number, 0, 0)
+	if err != nil {
+		return 0
+	}
+	return d.writer.size
 }
 
 func imageName(series string, number int) string {
@@ -193,13 +215,16 @@ func (s *Set) WriteAt(number int, data []byte, off int64) error {
 	if err != nil {
 		return err
 	}
+	if s.raw {
+		return d.wrap(d.writeRaw(data, off))
+	}
 	return d.wrap(d.writer.WriteAt(data, off))
 }
 
 // Zero takes a stretch of zeros of a disk.
 func (s *Set) Zero(number int, off, bytes int64) error {
 	d, err := s.disk(number, off, bytes)
-	if err != nil {
+	if err != nil || s.raw {
 		return err
 	}
 	if off%ClusterBytes != 0 || bytes%ClusterBytes != 0 && off+bytes != d.writer.size {
@@ -228,14 +253,22 @@ func (s *Set) Finish(number int) (note string, err error) {
 		}
 	}
 	s.date(time.Now())
-	if err := d.wrap(d.writer.finish(s.asOf, disks)); err != nil {
-		return "", err
+	if d.writer.about = cmp.Or(s.about, d.writer.about); s.raw {
+		err = d.file.Sync()
+	} else {
+		err = d.writer.finish(s.asOf, disks)
+	}
+	if err != nil {
+		return "", d.wrap(err)
 	}
 	info, err := d.file.Stat()
 	if err != nil {
 		return "", d.wrap(err)
 	}
 	d.whole, d.bytes = true, info.Size()
+	if st, ok := info.Sys().(*syscall.Stat_t); ok && s.raw {
+		d.bytes = st.Blocks * 512 // it is sparse
+	}
 	if s.left--; s.left > 0 {
 		return "", nil
 	}
@@ -249,14 +282,18 @@ func (s *Set) name() (string, error) {
 		if d == nil {
 			continue
 		}
-		name := imageName(d.name, s.number)
+		name := d.name
+		if !s.raw {
+			name = imageName(d.name, s.number)
+			notes = append(notes, d.note(name))
+		}
 		if err := s.rename(d.name+partial, name); err != nil {
 			for _, name := range done {
 				err = errors.Join(err, s.dir.Remove(name))
 			}
 			return "", err
 		}
-		done, notes = append(done, name), append(notes, d.note(name))
+		done = append(done, name)
 	}
 	for _, d := range s.disks {
 		if d != nil { // whoever reads the image asks whether somebody writes to it
@@ -265,6 +302,9 @@ func (s *Set) name() (string, error) {
 	}
 	if err := syncDir(s.dir, "."); err != nil {
 		return "", fmt.Errorf("make the names of the backup durable: %w", err)
+	}
+	if s.named = true; s.Stored != nil {
+		s.Stored()
 	}
 	return strings.Join(notes, "\n"), nil
 }

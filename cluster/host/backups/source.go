@@ -125,17 +125,30 @@ func (r Raw) seek(at int64, whence int, unknown int64) (int64, error) {
 	}
 }
 
-// Take writes the image of a disk from a source. It is for the first backup in a directory, where what is not written is zero.
+// Take writes the image of a disk from a source.
 func (s *Set) Take(ctx context.Context, number int, from Source, tell func(at int64)) error {
-	if s.number != 1 {
-		return errors.New("the directory has a backup already")
-	}
 	if err := s.Resize(number, from.Size()); err != nil {
 		return err
 	}
-	if err := Walk(ctx, from, func(data []byte, off int64) error { return s.WriteAt(number, data, off) }, tell); err != nil {
-		return err
+	var done int64
+	zeroUntil := func(off int64) error { // the previous backup may have data there
+		if off == done || s.disks[number].writer.base == nil {
+			return nil
+		}
+		return s.Zero(number, done, off-done)
 	}
-	_, err := s.Finish(number)
+	err := Walk(ctx, from, func(data []byte, off int64) error {
+		if err := zeroUntil(off); err != nil {
+			return err
+		}
+		done = off + int64(len(data))
+		return s.WriteAt(number, data, off)
+	}, tell)
+	if err == nil {
+		err = zeroUntil(from.Size())
+	}
+	if err == nil {
+		_, err = s.Finish(number)
+	}
 	return err
 }

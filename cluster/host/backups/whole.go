@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
 )
 
 // aboutMax bounds a Description, in bytes. It stands in the first cluster of each image.
@@ -25,6 +27,7 @@ type Description struct {
 	UUID string    `json:"uuid"` // that the guest has seen
 	// Backup is random, and the same in all images of one backup.
 	Backup string `json:"backup"`
+	restorepoint.Capture
 }
 
 // Describe has the images of the set say what their guest is made of. It comes before the first disk is finished.
@@ -37,7 +40,30 @@ func (s *Set) Describe(d Description) error {
 	if len(b) > aboutMax {
 		return fmt.Errorf("the description of the guest has %d bytes, and a backup holds %d: shorten its command line", len(b), aboutMax)
 	}
-	s.about = string(b)
+	if s.about = string(b); !d.Time.IsZero() {
+		s.asOf = d.Time
+	}
+	return nil
+}
+
+// ErrOtherGuest says that a directory holds backups of a different guest with the same name.
+var ErrOtherGuest = errors.New("the directory holds backups of another guest with this name")
+
+// CheckOwner refuses to continue the series of another guest.
+func (s *Set) CheckOwner(o restorepoint.Owner) error {
+	for _, d := range s.disks {
+		if d == nil || d.newest == 0 {
+			continue
+		}
+		i, err := openImage(s.dir, imageName(d.name, d.newest))
+		if err != nil {
+			continue // nothing will build on it
+		}
+		i.file.Close()
+		if last := i.description(); !o.Owns(last.UUID, last.Capture) {
+			return fmt.Errorf("%w (UUID %s, this one has %s): use a separate directory", ErrOtherGuest, plain.Text(last.UUID), o.UUID)
+		}
+	}
 	return nil
 }
 
@@ -67,9 +93,6 @@ func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
 	numbers := slices.Sorted(maps.Keys(all))
 	switch {
 	case len(numbers) == 0:
-		if folders, _ := fs.Glob(dir.FS(), guest+".*/"+labelFile); len(folders) > 0 {
-			return nil, fmt.Errorf("a plan keeps each series of %s in a folder there: name one. The last of %d is %s", guest, len(folders), path.Dir(slices.Max(folders)))
-		}
 		return nil, fmt.Errorf("%w of %s", errNone, guest)
 	case number == 0:
 		number = slices.Max(numbers)
@@ -128,7 +151,7 @@ func (w *Whole) open(dir *os.Root, images map[string]string) error {
 			return fmt.Errorf("%s and %s were not made together", first.name, i.name)
 		}
 	}
-	if w.Time = first.time; first.about == "" {
+	if w.Time = first.description().Time; first.about == "" {
 		return nil
 	}
 	if err := json.Unmarshal([]byte(first.about), &w.Description); err != nil {
@@ -146,4 +169,4 @@ func (w *Whole) Close() (err error) {
 }
 
 // Whole says whether all images of the set have their names.
-func (s *Set) Whole() bool { return s.left == 0 }
+func (s *Set) Whole() bool { return s.named }

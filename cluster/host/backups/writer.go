@@ -116,6 +116,10 @@ func (w *writer) WriteAt(data []byte, off int64) error {
 // Zero takes a stretch of zeros, which begins with a cluster and ends with one, or with the disk.
 func (w *writer) Zero(off, bytes int64) error {
 	for n, end := off/ClusterBytes, (off+bytes+ClusterBytes-1)/ClusterBytes; n < end; n++ {
+		if n%perTable == 0 && w.empty(int(n/perTable)) {
+			n += perTable - 1
+			continue
+		}
 		if err := w.take(n); err != nil {
 			return err
 		}
@@ -124,6 +128,12 @@ func (w *writer) Zero(off, bytes int64) error {
 		}
 	}
 	return nil
+}
+
+// empty reports whether neither this image nor its base has a table for a part of the disk, which is then all zeros.
+func (w *writer) empty(part int) bool {
+	return w.at != part && w.begin[part] == 0 &&
+		(w.base == nil || !slices.ContainsFunc(w.base.images, func(i *image) bool { return part < len(i.begin) && i.begin[part] != 0 }))
 }
 
 // cluster reads what a cluster of the table at hand holds.

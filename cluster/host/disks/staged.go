@@ -37,6 +37,8 @@ type Staged struct {
 	Command pact.Command `json:"command"`
 	// Files are the disks' names, here and in the guest's directory.
 	Files []string `json:"files"`
+	// Hosts are the guest's hosts after the restore; nil: they don't change.
+	Hosts []string `json:"hosts,omitempty"`
 	// Created and Term are those of the guest when the command was applied; 0: that is not known.
 	Created uint64    `json:"created,omitempty"`
 	Term    pact.Term `json:"term,omitempty"`

@@ -95,3 +95,28 @@ func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all i
 
 // Close closes the file.
 func (m *Memory) Close() error { return m.file.Close() }
+
+// damageFile holds the reason why VerifyMemory has failed.
+const damageFile = "memory.damaged"
+
+// VerifyMemory reads back the memory image of a snapshot, and records the result for MemoryDamage.
+func VerifyMemory(ctx context.Context, dir string, progress func(done, all int64)) error {
+	m, err := OpenMemory(dir)
+	if err == nil {
+		defer m.Close()
+		err = m.CopyTo(ctx, io.Discard, progress)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err == nil:
+		return os.RemoveAll(filepath.Join(dir, damageFile))
+	}
+	return durable.WriteFile(filepath.Join(dir, damageFile), []byte(memoryFile+": "+err.Error()), 0o600)
+}
+
+// MemoryDamage returns what the last VerifyMemory found wrong; "" if nothing.
+func MemoryDamage(dir string) string {
+	reason, _ := os.ReadFile(filepath.Join(dir, damageFile)) // usually there is none
+	return string(reason)
+}

@@ -48,6 +48,8 @@ type Plan struct {
 	FullEvery int `json:"full_every,omitempty"`
 	// Check has each backup read back before it counts as good.
 	Check bool `json:"check,omitempty"`
+	// NoFreeze leaves the guest's file systems unfrozen.
+	NoFreeze bool `json:"no_freeze,omitempty"`
 	// Host is the only one that makes them; empty: either of the guest's.
 	Host string `json:"host,omitempty"`
 	// OverdueAfterSeconds is how long after its time a backup has to be whole.
@@ -84,11 +86,15 @@ func CheckDirectory(dir string) error {
 	return nil
 }
 
-// Sources are the hosts that hold a whole copy of a running guest: the replica's first, where a backup costs the guest nothing.
+// Sources are the hosts that hold a whole copy of a guest: the replica's first, where a backup costs the guest nothing.
 func Sources(a *pact.Assignment) []string {
 	switch {
-	case !a.Runs():
+	case !a.Runs() && a.Desired != pact.DesiredStopped: // it is about to start
 		return nil
+	case !a.Runs() && len(a.Unproven) > 0:
+		return []string{a.Unproven[len(a.Unproven)-1].Party.Host}
+	case !a.Runs():
+		return []string{a.CurrentDisk.Host}
 	case a.Mode == pact.Protected:
 		return []string{a.Replica.Host, a.Primary.Host}
 	}
@@ -108,6 +114,8 @@ type State struct {
 	Plan *Posted // nil: it has none
 	Record
 	times schedule.Schedule
+	// unchanged says that the guest has not run since its last planned backup. More would only push older ones out.
+	unchanged bool
 }
 
 // Read makes the state of a guest of its documents. What can't be read, or is about an earlier guest of its name, counts as absent.
@@ -118,6 +126,7 @@ func Read(a *pact.Assignment, plan, record board.Document) State {
 			s.Record = r
 		}
 	}
+	s.unchanged = s.Planned != nil && s.Planned.Stopped && s.Planned.Term == a.Term && !a.Runs()
 	if plan.Version != 0 {
 		if p, err := board.Read[Posted](plan); err == nil && p.Created == a.Created {
 			if s.times, err = p.check(); err == nil {

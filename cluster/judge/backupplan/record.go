@@ -1,8 +1,12 @@
 package backupplan
 
 import (
+	"fmt"
+	"maps"
+	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/plain"
 )
 
@@ -23,11 +27,16 @@ type Record struct {
 	Failure *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
 	// Undeleted says why old backups are still there.
 	Undeleted string `json:"undeleted,omitempty"`
+	// NewSeries says that the next backup has to be a full one. Renewed is when damage last started one out of schedule.
+	NewSeries bool      `json:"new_series,omitempty"`
+	Renewed   time.Time `json:"renewed,omitzero"`
+	// Mounts has, by host, the mount point that the plan's directory is expected on.
+	Mounts map[string]string `json:"mounts,omitempty"`
 }
 
 // Backup is one that is whole.
 type Backup struct {
-	At        time.Time `json:"at"` // the moment that it holds, which is when the copying ended
+	At        time.Time `json:"at"` // it holds every write that was acknowledged before
 	Host      string    `json:"host"`
 	Directory string    `json:"directory"`
 	Number    int       `json:"number,omitempty"` // in the names of its images; 0: it has raw files
@@ -35,6 +44,9 @@ type Backup struct {
 	Seconds   float64   `json:"seconds"`          // that the copying took
 	Planned   bool      `json:"planned,omitempty"`
 	Checked   bool      `json:"checked,omitempty"` // it was read back
+	// Stopped says that the guest did not run, and Term which term it was in.
+	Stopped bool      `json:"stopped,omitempty"`
+	Term    pact.Term `json:"term,omitempty"`
 }
 
 // Claim says which host makes a planned backup.
@@ -69,6 +81,37 @@ func (s *State) Begin(host string, now time.Time) Claim {
 // Succeed ends the round.
 func (r *Record) Succeed(b Backup) {
 	r.Last, r.Planned, r.Claim, r.Failed, r.Failure = &b, &b, nil, 0, nil
+	r.NewSeries = r.NewSeries && b.Number != 1
+}
+
+// renewInterval limits unscheduled full backups: storage that damages each one must not be filled with them.
+const renewInterval = 24 * time.Hour
+
+// Renew makes the next backup a full one, and asks for it now unless a failed attempt is about to be retried.
+func (s *State) Renew(now time.Time) {
+	if s.Plan == nil {
+		return
+	}
+	if s.NewSeries = true; s.retry().IsZero() && now.Sub(s.Renewed).Abs() >= renewInterval {
+		s.Ordered, s.Renewed = true, now
+	}
+}
+
+// CheckMount fails if the plan's directory on a host has fallen through to a file system above the expected mount point.
+func (r *Record) CheckMount(host, mount string) error {
+	if want := r.Mounts[host]; want != mount && strings.HasPrefix(want, strings.TrimSuffix(mount, "/")+"/") {
+		return fmt.Errorf("nothing is mounted at %s on %s: mount it, or set the plan again to use the directory as it is", want, host)
+	}
+	return nil
+}
+
+// SetMount records the mount point of the plan's directory on a host; "" if it is unknown.
+func (r *Record) SetMount(host, mount string) {
+	if mount != "" && r.Mounts[host] != mount {
+		mounts := map[string]string{}
+		maps.Copy(mounts, r.Mounts)
+		mounts[host], r.Mounts = mount, mounts
+	}
 }
 
 // Stop ends the round without a backup, as somebody has ordered.

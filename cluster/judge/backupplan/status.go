@@ -50,7 +50,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 	if s.Last != nil {
 		last = s.Last.At
 	}
-	if from := latest(now, s.Plan.Since, last); !from.IsZero() {
+	if from := latest(now, s.Plan.Since, last); !from.IsZero() && !s.unchanged {
 		t.Deadline = s.times.Next(from).Add(time.Duration(s.Plan.OverdueAfterSeconds) * time.Second)
 		t.Overdue = now.After(t.Deadline)
 	}

@@ -30,6 +30,7 @@ const (
 	Unavailable Status = "unavailable" // no host that stores it is reachable
 	Missing     Status = "missing"     // its files have disappeared, or its host has left the cluster
 	Remote      Status = "remote"      // it is stored at another site, and can be restored there
+	OtherGuest  Status = "other-guest" // it belongs to a different guest of the same name
 )
 
 // Capture identifies the state of a guest that a point holds. Points written by 0.3.0 have only Time.

@@ -84,8 +84,10 @@ func Name(at time.Time) string { return at.UTC().Format("planned-20060102-150405
 
 // Sources are the hosts that may make a guest's next one. Only one does: a second would be filled when the first is full.
 func Sources(a *pact.Assignment) []string {
-	all := backupplan.Sources(a)
-	return all[:min(len(all), 1)]
+	if !a.Runs() {
+		return nil
+	}
+	return backupplan.Sources(a)[:1]
 }
 
 // Posted is a plan as the board has it. Created and Since are as in backupplan.Posted.

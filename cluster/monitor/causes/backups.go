@@ -2,8 +2,11 @@ package causes
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -26,10 +29,7 @@ func backups(g *picture.Guest) (found []alarms.Alarm) {
 			text = fmt.Sprintf("the backup of guest %s is overdue, and its last good one is of %s", g.Guest, b.Last.At.UTC().Format("2006-01-02 15:04 UTC"))
 		}
 		remedy := fmt.Sprintf("`pollux backup plan run %s` makes one, or says why not", plain.Shell(g.Guest))
-		switch {
-		case !g.Runs():
-			remedy = fmt.Sprintf("it is backed up only while it runs: start it, or end its plan with `pollux backup plan remove %s`", plain.Shell(g.Guest))
-		case b.Running != nil:
+		if b.Running != nil {
 			remedy = fmt.Sprintf("one is under way on %s: if `pollux backup list` shows no progress, see to the file system of %s there", b.Running.Host, plain.Text(b.Plan.Directory))
 		}
 		found = append(found, raise(alarms.Alarm{Code: alarms.BackupOverdue, Guest: g.Guest, Since: b.Deadline, Because: cause}, text, remedy))
@@ -37,6 +37,17 @@ func backups(g *picture.Guest) (found []alarms.Alarm) {
 	if b.Undeleted != "" {
 		text := fmt.Sprintf("guest %s has more backups than its plan keeps: %s", g.Guest, plain.Text(b.Undeleted))
 		found = append(found, raise(alarms.Alarm{Code: alarms.BackupUndeleted, Guest: g.Guest}, text, "remove the cause before the directory is full; the next good backup tries again"))
+	}
+	return found
+}
+
+// damagedPoints raises one alarm for each guest with damaged restore points.
+func damagedPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) {
+	for _, guest := range slices.Sorted(maps.Keys(byGuest)) {
+		points := byGuest[guest]
+		text := fmt.Sprintf("guest %s has damaged restore points (%d): %s", guest, len(points), plain.Text(points[0].Problem()))
+		remedy := fmt.Sprintf("check the storage, make sure that `pollux guest restore-points %s` lists a newer good one, then delete the damaged ones", plain.Shell(guest))
+		found = append(found, raise(alarms.Alarm{Code: alarms.RestorePointDamaged, Guest: guest}, text, remedy))
 	}
 	return found
 }

@@ -31,6 +31,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, sites(f.Sites)...)
 	all = append(all, reserve(f.Forecast)...)
 	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
+	all = append(all, damagedPoints(f.DamagedPoints)...)
 	explain := newExplainer(all, f.Hosts)
 	for i := range all {
 		all[i].Because = explain.alarm(&all[i])

@@ -156,7 +156,6 @@ func (p *Process) ended(code int) {
 	conn := p.conn
 	orders := p.orders
 	p.orders = nil
-	begun := p.backup.files
 	p.backup = backup{}
 	close(p.exited)
 	p.mu.Unlock()
@@ -168,7 +167,6 @@ func (p *Process) ended(code int) {
 	p.events(Ended{p})
 	// After the word: that must not wait for a file system.
 	p.tidy()
-	p.removeBackup(begun)
 }
 
 // LastWords returns why the process has ended, as its log says it for people; "": it has not said it.

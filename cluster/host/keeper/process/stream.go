@@ -2,16 +2,22 @@ package process
 
 import (
 	"errors"
+	"fmt"
 	"os"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 )
 
+// ErrNoSeries says that a process can't tell the daemon what its disks hold. Until level 3: there are such processes.
+var ErrNoSeries = errors.New("the guest's process is of an earlier version, which makes no series of backups: bring it to the installed one with `pollux guest renew`")
+
 // Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backups.Receive). names say which disks;
-// "": that one is left out. path stands for the copy in the process's status and in its event. With near the process waits shortly before that moment
+// "": that one is left out. path stands for the copy in the process's status and in its event. The process waits shortly before that moment
 // (link.StreamNear).
-func (p *Process) Stream(path string, names []string, near bool) (*BackupJob, *os.File, error) {
-	return p.stream(path, names, func(o *link.Order) { o.Near = near })
+func (p *Process) Stream(path string, names []string) (*BackupJob, *os.File, error) {
+	return p.stream(path, names, func(*link.Order) {})
 }
 
 // StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are link.Order's MemoryRoom and Alone.
@@ -38,4 +44,26 @@ func (p *Process) stream(path string, names []string, complete func(*link.Order)
 		conn.Close()
 	}
 	return job, conn, err
+}
+
+// connect makes a connection, and an order with its other end for each disk.
+func connect(names []string) (mine *os.File, orders []link.Message, err error) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, fmt.Errorf("connect the process with the backup: %w", err)
+	}
+	defer unix.Close(ends[1])
+	mine = os.NewFile(uintptr(ends[0]), "backup")
+	for i, name := range names {
+		if name == "" {
+			continue
+		}
+		fd, err := unix.FcntlInt(uintptr(ends[1]), unix.F_DUPFD_CLOEXEC, 0)
+		if err != nil {
+			mine.Close()
+			return nil, orders, fmt.Errorf("connect the process with the backup: %w", err)
+		}
+		orders = append(orders, link.Message{Order: &link.Order{Disk: i, Stream: true, Near: true}, File: os.NewFile(uintptr(fd), name)})
+	}
+	return mine, orders, nil
 }

@@ -1,0 +1,67 @@
+package backupjobs
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+// MountCall asks a host for the mount point that a backup directory is on.
+const MountCall = "backup-mount"
+
+// AnswerMount answers MountCall.
+func (j *Jobs) AnswerMount(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var dir string
+	if err := json.Unmarshal(body, &dir); err != nil {
+		return nil, err
+	}
+	return j.mountHere(ctx, dir), nil
+}
+
+// mountHere returns the topmost directory on the same file system as dir; "" if that can't be determined.
+func (j *Jobs) mountHere(ctx context.Context, dir string) string {
+	mount, _ := tasks.UnlessHung(ctx, func() (string, error) {
+		root, err := j.p.Config.DumpTargets().OpenDir(dir) // which also triggers an automount
+		if err != nil {
+			return "", err
+		}
+		defer root.Close()
+		path, err := filepath.EvalSymlinks(dir)
+		var own, parent unix.Stat_t
+		if err = cmp.Or(err, unix.Stat(path, &own)); err != nil {
+			return "", err
+		}
+		for path != "/" && unix.Stat(filepath.Dir(path), &parent) == nil && parent.Dev == own.Dev {
+			path = filepath.Dir(path)
+		}
+		return path, nil
+	})
+	return mount
+}
+
+// recordMounts notes where a plan's directory is mounted on each of the guest's hosts. A host that does not answer
+// notes it with its first backup.
+func (j *Jobs) recordMounts(ctx context.Context, a *pact.Assignment, dir string) error {
+	ask, cancel := context.WithTimeout(ctx, directoryTime)
+	defer cancel()
+	var found backupplan.Record
+	for _, host := range a.Spec.Hosts {
+		var mount string
+		if host == j.p.Config.Name {
+			found.SetMount(host, j.mountHere(ask, dir))
+		} else if j.alive(host) && j.p.Peers.Ask(ask, host, MountCall, dir, &mount) == nil {
+			found.SetMount(host, mount)
+		}
+	}
+	ctx, cancel = context.WithTimeout(ctx, postTime)
+	defer cancel()
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
+}

@@ -1,0 +1,82 @@
+package backupjobs
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// freshSeries is how many of the newest series are read again before each deletion. For older ones the scheduled
+// verification counts, so that a long retention does not multiply the cost.
+const freshSeries = 3
+
+// expired returns the series that a plan does not keep, after reading back those that it does. A series that turns
+// out to be damaged doesn't count, so older ones stay in its place.
+func expired(ctx context.Context, f backups.Folders, plan *backupplan.Plan) ([]backups.Folder, error) {
+	all, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	counted, verified := series(all), 0
+	for i, folder := range slices.Backward(all) {
+		if n := plan.Expired(counted); n == 0 || i < n {
+			return all[:n], ctx.Err()
+		}
+		var maxAge time.Duration
+		if verified >= freshSeries {
+			maxAge = restorepoint.VerifyInterval
+		}
+		if counted[i].Damaged = folder.Damaged || f.VerifyOlder(ctx, folder.Name, maxAge) != nil; !counted[i].Damaged {
+			verified++
+		}
+	}
+	return nil, nil
+}
+
+// Locations are the directories in which this host may have backups: those of its guests' plans, and of the last
+// backup, which 0.3.0 may have made.
+func (j *Jobs) Locations() (all []catalog.Location) {
+	self := j.p.Config.Name
+	for _, name := range j.guests() {
+		a, exists := j.p.Node.Guest(name)
+		if !exists {
+			continue
+		}
+		s := j.State(&a)
+		madeHere := s.Last != nil && s.Last.Host == self && s.Last.Number > 0
+		if s.Plan != nil && (madeHere || slices.Contains(a.Spec.Hosts, self)) {
+			all = append(all, catalog.Location{Guest: name, Directory: s.Plan.Directory, Busy: s.Claim != nil || j.writesTo(s.Plan.Directory)})
+		}
+		if madeHere && (s.Plan == nil || filepath.Dir(s.Last.Directory) != s.Plan.Directory) {
+			all = append(all, catalog.Location{Guest: name, Directory: s.Last.Directory})
+		}
+	}
+	return all
+}
+
+// OnDamage starts a new series if a point in the directory of its guest's plan is damaged.
+func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
+	a, exists := j.p.Node.Guest(p.Guest)
+	if plan := j.State(&a).Plan; !exists || plan == nil || !p.In(plan.Directory) || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
+		return
+	}
+	if err := j.StartNewSeries(ctx, &a); err != nil {
+		j.p.Log.Warn("start a full backup after damage", zap.String("guest", p.Guest), zap.Error(err))
+	}
+}
+
+// StartNewSeries has the plan of a guest make a full backup: at once, but at most once a day, and otherwise at its next time.
+func (j *Jobs) StartNewSeries(ctx context.Context, a *pact.Assignment) error {
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Renew(time.Now().UTC()); return nil })
+}

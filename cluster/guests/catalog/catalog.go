@@ -1,0 +1,131 @@
+// Package catalog keeps the list of restore points in Raft, so that every member knows them, also while their host is down.
+// The files remain the source of truth: each host scans its directories (scan.go) and reads the data back (verify.go).
+//
+// A file system that hangs delays other directories by one timeout, and does not delay the daemon's shutdown.
+package catalog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Parts are what a Catalog gets from its daemon.
+type Parts struct {
+	Config  *config.Config
+	Cluster string // its ID
+	Log     *zap.Logger
+	Node    *consensus.Node
+	Gossip  *gossip.List
+	Records *records.Recorder
+}
+
+// Location is a directory in which this host looks for restore points of a guest.
+type Location struct {
+	Guest, Directory string
+	Site             string             // that sent the copies in it
+	Snapshot         *hostinfo.Snapshot // if the directory is one
+	Busy             bool               // a job is using it: postpone verification
+}
+
+// Catalog is a member's access to the list.
+type Catalog struct {
+	p Parts
+	// OnDamage is called on the host that finds a point damaged. Set it before Run.
+	OnDamage func(context.Context, restorepoint.Point)
+
+	sources              []func() []Location
+	wakeScan, wakeVerify chan struct{}
+	hung                 sync.Map // directories with an operation that has timed out and not returned
+
+	mu    sync.Mutex
+	cache map[string]page     // by document name
+	stale map[string][]string // guests to scan again, with directories that may not be listed yet
+}
+
+// New makes a Catalog.
+func New(p Parts) *Catalog {
+	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}}
+}
+
+// AddSource adds locations to scan. Call it before Run. source must not do I/O.
+func (c *Catalog) AddSource(source func() []Location) { c.sources = append(c.sources, source) }
+
+// Owner identifies a guest of this cluster.
+func (c *Catalog) Owner(a pact.Assignment) restorepoint.Owner {
+	return restorepoint.Owner{UUID: keeper.Describe(c.p.Cluster, a).UUID, Cluster: c.p.Cluster, Created: a.Created}
+}
+
+// List returns the points of a guest with their status, oldest first. The guest need not exist.
+func (c *Catalog) List(guest string) []restorepoint.Point {
+	return c.Judge(guest, pointsOf(c.pages()[guest]))
+}
+
+// All returns the points of all guests.
+func (c *Catalog) All() (all []restorepoint.Point) {
+	pages := c.pages()
+	for _, guest := range slices.Sorted(maps.Keys(pages)) {
+		all = append(all, c.Judge(guest, pointsOf(pages[guest]))...)
+	}
+	return all
+}
+
+// Damaged returns the damaged points of existing guests, and damaged site copies, by guest.
+func (c *Catalog) Damaged() map[string][]restorepoint.Point {
+	all := map[string][]restorepoint.Point{}
+	for guest, pages := range c.pages() {
+		if !slices.ContainsFunc(pages, func(p page) bool { return p.damaged }) {
+			continue
+		}
+		_, exists := c.p.Node.Guest(guest)
+		for _, p := range c.Judge(guest, pointsOf(pages)) {
+			if p.Status == restorepoint.Damaged && (exists || p.Kind == restorepoint.SiteCopy) {
+				all[guest] = append(all[guest], p)
+			}
+		}
+	}
+	return all
+}
+
+// Judge sets the status of a guest's points and sorts them, in place.
+func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoint.Point {
+	a, exists := c.p.Node.Guest(guest)
+	owner := c.Owner(a)
+	for i, p := range points {
+		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && !owner.Owns(p.UUID, p.Capture) {
+			points[i].Status = restorepoint.OtherGuest
+		}
+	}
+	restorepoint.Sort(points)
+	return points
+}
+
+func (c *Catalog) reachable(host string) bool {
+	return host == c.p.Config.Name || c.p.Gossip.State(host) == gossip.Alive && c.isMember(host)
+}
+
+func (c *Catalog) isMember(host string) bool {
+	_, is := c.p.Node.Member(host)
+	return is
+}
+
+// Deleted removes the points of a directory that this host has deleted.
+func (c *Catalog) Deleted(ctx context.Context, guest, dir string) error {
+	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
+		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
+			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
+		})
+	})
+}

@@ -1,0 +1,109 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+)
+
+// verifyLoop reads back the points that are due, one directory at a time.
+func (c *Catalog) verifyLoop(ctx context.Context) {
+	failed := map[Location]time.Time{} // directories in which a point is still due after an attempt
+	for c.wait(ctx, c.wakeVerify, time.Minute) {
+		maps.DeleteFunc(failed, func(_ Location, at time.Time) bool { return time.Since(at) > scanInterval })
+		for _, due := range c.due() {
+			l := c.location(due.Guest, due.Directory)
+			if _, recently := failed[due]; recently || l.Busy || ctx.Err() != nil {
+				continue
+			}
+			if err := c.verify(ctx, l); err != nil {
+				failed[due] = time.Now()
+				c.p.Log.Debug("verify restore points", zap.String("path", l.Directory), zap.Error(err))
+			}
+		}
+	}
+}
+
+// due returns the directories that this host has to verify. Of the hosts that share one, the first reachable does it.
+func (c *Catalog) due() []Location {
+	now, due := time.Now(), map[Location]bool{}
+	for guest, pages := range c.pages() {
+		for _, page := range pages {
+			for _, p := range page.points {
+				if !p.NeedsVerification(now) {
+					continue
+				}
+				if i := slices.IndexFunc(p.Hosts, c.reachable); i >= 0 && p.Hosts[i] == c.p.Config.Name {
+					due[Location{Guest: guest, Directory: p.Directory}] = true
+				}
+			}
+		}
+	}
+	return slices.Collect(maps.Keys(due))
+}
+
+func (c *Catalog) verify(ctx context.Context, l Location) error {
+	results, err := c.read(ctx, l, func(ctx context.Context, dir *os.Root, progress func(int64, int64)) ([]restorepoint.Point, error) {
+		if l.Snapshot != nil && l.Snapshot.Memory {
+			if err := snapshots.VerifyMemory(ctx, l.Directory, progress); err != nil {
+				return nil, err
+			}
+		}
+		return backups.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress)
+	})
+	if err != nil {
+		return err
+	}
+	byID, now := map[string]restorepoint.Point{}, time.Now().UTC()
+	for _, r := range results {
+		byID[r.ID] = r
+	}
+	return c.updateAndReport(ctx, l.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+		for i, p := range points {
+			if r, read := byID[p.ID]; read {
+				points[i].Verified, points[i].Damage = cmp.Or(r.Verified, now), r.Damage
+			} else if p.Directory == l.Directory && p.Damage != "" { // its headers are still unreadable
+				points[i].Verified = now
+			}
+		}
+		return points
+	})
+}
+
+// updateAndReport is Update, and reports the first newly damaged point of each directory.
+func (c *Catalog) updateAndReport(ctx context.Context, guest string, change func([]restorepoint.Point) []restorepoint.Point) error {
+	var damaged map[string]restorepoint.Point
+	err := c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
+		known := map[string]bool{}
+		for _, p := range points {
+			known[p.ID] = p.Damage != ""
+		}
+		points, damaged = change(points), map[string]restorepoint.Point{}
+		for _, p := range slices.Backward(points) {
+			if p.Damage != "" && !known[p.ID] {
+				damaged[p.Directory] = p
+			}
+		}
+		return points
+	})
+	if err != nil {
+		return err
+	}
+	for _, p := range damaged {
+		c.p.Records.Note(audit.Fault, guest, 0, map[string]any{"what": p.Label() + " is damaged", "reason": p.Damage})
+		if c.OnDamage != nil {
+			c.OnDamage(ctx, p)
+		}
+	}
+	return nil
+}

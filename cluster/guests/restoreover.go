@@ -1,0 +1,145 @@
+package guests
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// Planning a restore or revert that replaces the disks of an existing guest.
+
+// checkStopped says why a guest's disks can't be replaced now. A guest whose processes were all on hosts that have
+// left the cluster counts as stopped, and is returned as it will be after stopLost.
+func (r *Restores) checkStopped(p *Plan, a pact.Assignment) (pact.Assignment, error) {
+	isMember := func(host string) bool { _, is := r.p.Node.Member(host); return is }
+	mayRun := slices.ContainsFunc(a.Parties(), func(party pact.Party) bool { return !a.IsGone(party) && isMember(party.Host) })
+	if a.Runs() && !mayRun && !isMember(a.Primary.Host) {
+		p.lost = new(a.Clone())
+		a.Gone, a.Desired = a.Parties(), pact.DesiredStopped
+	}
+	if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == pact.DesiredStopped {
+		return a, err // it names the host that has not stopped the guest
+	}
+	if why := a.MayRestore(a.Spec.Hosts[0]); why != "" {
+		return a, refuse(errors.New(why))
+	}
+	return a, nil
+}
+
+// stopLost stops a guest whose hosts can't do that any more.
+func (r *Restores) stopLost(ctx context.Context, a pact.Assignment, operator string) error {
+	if _, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetDesired, Guest: a.Guest, Term: a.Term, Desired: pact.DesiredStopped, Operator: operator}); err != nil {
+		return err
+	}
+	return r.p.disclaimLost(ctx, a, operator)
+}
+
+func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assignment, reports map[string]peers.HostInfo) error {
+	p.Memory = p.Found.Memory && !w.DisksOnly
+	fits := planOver(p, a)
+	if err := cmp.Or(checkOwner(p, w, a, r.catalog.Owner(a)), fits); err != nil {
+		return err
+	}
+	if !slices.Contains(a.Spec.Hosts, p.Host) {
+		if err := r.planHosts(ctx, p, a); err != nil {
+			return err
+		}
+	}
+	if w.NoUndo {
+		return nil
+	}
+	if err := r.planUndo(ctx, p, a, snapshotsOf(reports, a)); err != nil {
+		p.Warnings = append(p.Warnings, "the current disks are not kept, so this can't be undone: "+err.Error())
+	}
+	return nil
+}
+
+// planOver is about a guest that gets other disks.
+func planOver(p *Plan, a pact.Assignment) error {
+	notes, err := p.Found.Fits(a.Spec)
+	lost := fmt.Sprintf("all that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
+	p.GivenUp = append([]string{lost}, notes...)
+	switch {
+	case a.Suspended.Stands() && p.Memory:
+		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too")
+	case a.Suspended.Stands():
+		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too: it will boot")
+	}
+	if p.Memory && err == nil {
+		p.Needs, err = p.Needs+p.Found.MemoryBytes, p.Found.FitsMemory(a.Spec)
+	}
+	return err
+}
+
+// checkOwner refuses the backup of another guest with the same name, unless the operator has asked for it.
+func checkOwner(p *Plan, w Wish, a pact.Assignment, owner restorepoint.Owner) error {
+	switch d := p.Found.Description; {
+	case d == nil || p.From.Snapshot != "":
+	case !owner.Owns(d.UUID, d.Capture):
+		other := fmt.Sprintf("the backup is of another guest named %s (UUID %s, this one has %s)", a.Guest, plain.Text(d.UUID), owner.UUID)
+		if !w.OtherGuest {
+			return errors.New(other + ": restore it as a new guest with --as, or over this one with --other-guest")
+		}
+		p.GivenUp[0] = "all data of " + a.Guest + " is replaced: " + other
+	case d.Cluster == owner.Cluster && d.Index < a.Created && a.Spec.Identity.UUID == "": // a default UUID follows from the name
+		p.Warnings = append(p.Warnings, "the backup is of an earlier guest named "+a.Guest+", which was deleted")
+	}
+	return nil
+}
+
+// planHosts makes the host that stores the point one of the guest's. The host with the current disks stays if it can,
+// because it needs only the differences to become the replica.
+func (r *Restores) planHosts(ctx context.Context, p *Plan, a pact.Assignment) error {
+	why := r.p.Hosts.Bars(ctx, a, p.Host)
+	if !p.Found.KnowsPoints {
+		why = "it runs an older version; upgrade it first"
+	}
+	if why != "" {
+		return fmt.Errorf("the restore point is on %s, which can't take the guest: %s", p.Host, why)
+	}
+	had := append([]string{a.CurrentDisk.Host}, without(a.Spec.Hosts, a.CurrentDisk.Host)...)
+	members := slices.DeleteFunc(NewRegister(r.p).hosts(), func(h string) bool { return !slices.Contains(had, h) })
+	p.NewHosts = newHosts(p.Host, had, members)
+	p.Notes = append(p.Notes, fmt.Sprintf("the guest's hosts change from %s to %s, because %s stores the restore point", strings.Join(a.Spec.Hosts, ","), strings.Join(p.NewHosts, ","), p.Host))
+	return nil
+}
+
+// planUndo finds the host that keeps the replaced disks, or says why none can.
+func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, existing []hostinfo.Snapshot) error {
+	if a.Runs() {
+		return fmt.Errorf("%s was lost while it ran the guest", a.Primary.Host)
+	}
+	host := backupplan.Sources(&a)[0]
+	current := r.ask(ctx, restores.Order{Kind: restores.Look, Guest: a.Guest, From: restores.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
+	switch {
+	case current.err != nil:
+		return errors.New(current.failure())
+	case !current.KnowsPoints || !p.Found.KnowsPoints:
+		return errors.New("a host runs an older version")
+	case len(slices.DeleteFunc(existing, func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshots.Most:
+		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshots.Most)
+	}
+	needs := current.DataBytes + hostinfo.Spared(current.Snapshots.TotalBytes) // with less to spare it would soon be deleted
+	if host == p.Host {
+		needs += p.Needs
+	}
+	if err := current.Snapshots.Takes(needs); err != nil {
+		return fmt.Errorf("%s: %w", host, err)
+	}
+	p.UndoHost = host
+	p.Notes = append(p.Notes, fmt.Sprintf("the current disks are kept on %s for %.0f hours as an undo point, unless guests need the disk space", host, restores.UndoRetention.Hours()))
+	return nil
+}

@@ -1,0 +1,113 @@
+package guests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
+)
+
+// selectPoint sets the origin of a restore to the point that the operator means, and returns the hosts that can read
+// it, the best first. a is the guest that gets the disks; zero if it is new.
+func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a pact.Assignment) ([]string, error) {
+	points := r.catalog.List(w.From.Guest)
+	if w.From.Directory != "" {
+		var err error
+		if points, err = r.pointsIn(ctx, p, w, a, points); err != nil {
+			return nil, err
+		}
+	}
+	if w.OtherGuest || a.Guest == "" && !slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.Status != restorepoint.OtherGuest }) {
+		for i := range points {
+			points[i] = points[i].WithStatus(r.p.tells)
+		}
+	}
+	_, exists := r.p.Node.Guest(w.From.Guest)
+	request := restorepoint.Request{ID: w.From.Point, Directory: w.From.Directory, Number: w.From.Backup, At: w.At, Host: w.Host, UnknownOwner: !exists}
+	point, warnings, err := request.Select(points)
+	if err != nil {
+		return nil, refuse(err)
+	}
+	p.Warnings = append(p.Warnings, warnings...)
+	if p.From = (restores.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name}); point.Name == "" {
+		p.From.Directory, p.From.Backup = point.Directory, point.Number
+	}
+	if w.Host != "" {
+		return []string{w.Host}, nil
+	}
+	var hosts []string
+	for _, h := range slices.Concat([]string{a.CurrentDisk.Host}, a.Spec.Hosts, w.Hosts, point.Hosts) {
+		if slices.Contains(point.Hosts, h) && !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts, nil
+}
+
+// pointsIn asks the hosts for the points in a directory. For hosts that don't answer, the listed points stand in.
+func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a pact.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
+	o, hosts := w.Order, NewRegister(r.p).hosts()
+	if o.Kind, o.List = restores.Look, true; w.Host != "" {
+		hosts = []string{w.Host}
+	}
+	points := slices.DeleteFunc(listed, func(p restorepoint.Point) bool { return !p.In(w.From.Directory) || p.Name != "" })
+	var failures []string
+	var unlisted []restorepoint.Point // on hosts that run 0.3.0, which describe only the backup that they would restore
+	for _, answer := range r.ask(ctx, o, hosts...) {
+		switch {
+		case answer.err != nil:
+			if failures = append(failures, answer.failure()); a.Guest == "" || slices.Contains(a.Spec.Hosts, answer.host) {
+				p.Elsewhere = append(p.Elsewhere, answer.failure())
+			}
+		case !answer.KnowsPoints:
+			unlisted = append(unlisted, restorepoint.Point{
+				Kind: restorepoint.Backup, Guest: w.From.Guest, Capture: restorepoint.Capture{Time: answer.Time}, Hosts: []string{answer.host}, Directory: w.From.Directory, Number: answer.Backup,
+			})
+		default:
+			scan := restorepoint.Scan{Host: answer.host, Directory: w.From.Directory, Found: answer.Points, Adopt: func(restorepoint.Point) bool { return true }}
+			points = scan.Apply(points, time.Now())
+		}
+	}
+	if points = append(points, unlisted...); len(points) == 0 {
+		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, plain.Shell(w.From.Directory))
+		return nil, refuse(errors.New(strings.Join(append([]string{none}, failures...), "; ")))
+	}
+	return r.catalog.Judge(w.From.Guest, points), nil
+}
+
+// Import has all hosts add the backups in a directory to the restore points of a guest, which need not exist.
+// The warnings name hosts that can't read the directory.
+func (r *Restores) Import(ctx context.Context, guest, dir, operator string) (warnings []string, err error) {
+	o := restores.Order{Kind: restores.Import, Guest: guest, From: restores.Origin{Guest: guest, Directory: dir}, Operator: operators.Name(operator)}
+	if err := backupplan.CheckDirectory(dir); err != nil {
+		return nil, refuse(err)
+	}
+	if err := o.Check(); err != nil {
+		return nil, err
+	}
+	if err := r.p.Log.Record(ctx, operator, guest, o.Kind, map[string]any{"path": dir}); err != nil {
+		return nil, err
+	}
+	answers := r.ask(ctx, o, NewRegister(r.p).hosts()...)
+	for _, answer := range answers {
+		if answer.err != nil {
+			warnings = append(warnings, answer.failure())
+		} else if err := r.p.Node.WaitApplied(ctx, answer.Index); err != nil {
+			return nil, refusal.Behind(err)
+		}
+	}
+	if len(warnings) == len(answers) {
+		return nil, refuse(errors.New(strings.Join(warnings, "; ")))
+	}
+	return warnings, nil
+}

@@ -1,0 +1,200 @@
+package restores
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// BackupOrder asks this host for a backup into a directory.
+type BackupOrder struct {
+	Guest, Directory string
+	Raw              bool // raw files instead of the next images of a series
+	NoFreeze         bool
+	Planned          bool
+	Job              string // ID for the DiskJob of a stopped guest
+	Operator         string
+}
+
+// BackupResult describes a complete backup.
+type BackupResult struct {
+	restorepoint.Capture
+	Number int // 0 for raw files
+	Bytes  int64
+	// Stopped says that the guest was stopped or suspended.
+	Stopped bool
+}
+
+// BackupRun completes a backup that has begun, or aborts it when ctx ends. It may block while the file system hangs.
+type BackupRun func(ctx context.Context) (BackupResult, error)
+
+// BeginBackup begins a backup of a running or stopped guest. The caller must call the BackupRun.
+func (d *Desk) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
+	a, err := d.p.Node.Find(o.Guest)
+	if err != nil {
+		return nil, err
+	}
+	if !o.Planned && a.Runs() != (o.Job == "") { // the caller would look for the result in the wrong place
+		return nil, fmt.Errorf("%w: the guest has just started or stopped: run the command again", refusal.ErrRefused)
+	}
+	if !a.Runs() {
+		return d.beginStoppedBackup(o)
+	}
+	c, err := d.newCapture(ctx, o.Guest, d.newFreeze(o.Guest, o.Operator, o.NoFreeze))
+	if err != nil {
+		return nil, err
+	}
+	set, hasSpace, err := d.openTarget(ctx, o, c.began)
+	if err == nil {
+		err = c.start(set, o.Directory, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) (r BackupResult, err error) {
+		err = c.receive(ctx, hasSpace)
+		r.Capture = c.Capture
+		r.Number, r.Bytes = set.Made()
+		return r, err
+	}, nil
+}
+
+// openTarget creates the files of a backup. hasSpace fails when the backup takes disk space that guests need.
+func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a pact.Assignment) (set *backups.Set, hasSpace func() error, err error) {
+	type target struct {
+		set    *backups.Set
+		shared bool // it is on the file system of the guests' disks
+		err    error
+	}
+	opened := make(chan target)
+	go func() { // the file system may hang
+		t := target{shared: sameFileSystem(o.Directory, d.p.Config.StateDir)}
+		t.set, t.err = d.beginTarget(o, a)
+		select {
+		case opened <- t:
+		case <-ctx.Done():
+			if t.err == nil {
+				t.set.Close()
+			}
+		}
+	}()
+	select {
+	case t := <-opened:
+		if t.shared {
+			return t.set, func() error { return full(d.p.Config.StateDir) }, t.err
+		}
+		return t.set, func() error { return nil }, t.err
+	case <-ctx.Done():
+		return nil, nil, context.Cause(ctx)
+	}
+}
+
+func sameFileSystem(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
+}
+
+func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, error) {
+	dir, err := d.p.Config.DumpTargets().OpenDir(o.Directory)
+	if err != nil {
+		return nil, fmt.Errorf("open the directory of the backup: %w", err)
+	}
+	begin := backups.Begin
+	if o.Raw {
+		begin = backups.BeginRaw
+	}
+	set, err := begin(dir, keeper.Series(a.Guest, a.Spec))
+	if err != nil {
+		return nil, fmt.Errorf("make the files of the backup: %w", err)
+	}
+	if err := set.CheckOwner(d.p.Catalog.Owner(a)); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w: %w", refusal.ErrRefused, err), set.Close())
+	}
+	if !o.Raw {
+		set.Stored = func() { d.p.Catalog.Publish(d.p.Tasks.Context(), a.Guest, o.Directory) }
+	}
+	return set, nil
+}
+
+// beginStoppedBackup backs up a stopped guest as a DiskJob: there is no process to report its progress.
+func (d *Desk) beginStoppedBackup(o BackupOrder) (BackupRun, error) {
+	var result BackupResult
+	done := make(chan error, 1)
+	abort, cancel := context.WithCancelCause(context.Background())
+	order := Order{Kind: hostinfo.JobBackup, ID: cmp.Or(o.Job, consensus.NewID()), Guest: o.Guest, From: Origin{Guest: o.Guest}, Operator: o.Operator, target: o.Directory}
+	err := d.begin(order, func(ctx context.Context, j *job) (err error) {
+		defer context.AfterFunc(abort, func() { j.stop(context.Cause(abort)) })()
+		if o.Planned { // a schedule must not delay a start by hours
+			defer j.watch(ctx, func() error { return d.staysStopped(o.Guest) })()
+		}
+		if result, err = d.copyStopped(ctx, j, o); err != nil {
+			err = cmp.Or(context.Cause(ctx), err)
+		}
+		done <- err
+		return err
+	})
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return func(ctx context.Context) (BackupResult, error) {
+		defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
+		err := <-done
+		return result, err
+	}, nil
+}
+
+func (d *Desk) staysStopped(guest string) error {
+	if a, _ := d.p.Node.Guest(guest); a.Desired == pact.DesiredRunning {
+		return errStarted
+	}
+	return nil
+}
+
+func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupResult, error) {
+	from, err := d.holdStopped(ctx, j, o.Guest)
+	if err != nil {
+		return BackupResult{}, err
+	}
+	defer from.close()
+	set, hasSpace, err := d.openTarget(ctx, o, from.guest)
+	if err != nil {
+		return BackupResult{}, err
+	}
+	defer j.watch(ctx, hasSpace)()
+	return tasks.UnlessHung(ctx, func() (BackupResult, error) {
+		err := from.copyTo(ctx, j, set)
+		number, bytes := set.Made()
+		return BackupResult{Capture: from.Description.Capture, Number: number, Bytes: bytes, Stopped: true}, err
+	})
+}
+
+// Running returns the job that this host is running for a guest.
+func (d *Desk) Running(guest string) (hostinfo.DiskJob, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if j := d.jobs[guest]; j != nil {
+		return j.now(), !j.now().Done
+	}
+	return hostinfo.DiskJob{}, false
+}
+
+// StopBackup aborts the backup of a guest on this host.
+func (d *Desk) StopBackup(ctx context.Context, guest string) error {
+	if j, running := d.Running(guest); running && j.Kind == hostinfo.JobBackup {
+		return d.cancel(guest)
+	}
+	return d.p.Keepers.Keeper(guest).StopBackup(ctx)
+}

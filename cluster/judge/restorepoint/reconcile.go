@@ -1,0 +1,114 @@
+package restorepoint
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// VerifyInterval is how often stored points are read back.
+	VerifyInterval = 7 * 24 * time.Hour
+	// missingRetention is how long a missing point stays listed. Its file server may come back.
+	missingRetention = 7 * 24 * time.Hour
+)
+
+// NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
+func (p Point) NeedsVerification(now time.Time) bool {
+	return p.MissingSince.IsZero() && !p.Offsite && now.Sub(p.Verified).Abs() > VerifyInterval
+}
+
+// In reports whether the point is in a directory, or in one of its series folders.
+func (p Point) In(dir string) bool {
+	return p.Directory == dir || path.Dir(p.Directory) == dir && strings.HasPrefix(path.Base(p.Directory), p.Guest+".")
+}
+
+// Scan is what a host has found in one directory and its series folders.
+type Scan struct {
+	Host, Directory string
+	Found           []Point
+	// Adopt says whether to list a point that is not listed yet.
+	Adopt func(Point) bool
+}
+
+// Apply updates a guest's listed points from the scan. Hosts may share a directory or each have their own under
+// the same path, so a host only reports on itself.
+func (s Scan) Apply(listed []Point, now time.Time) []Point {
+	type slot struct {
+		directory string
+		number    int
+	}
+	found := map[slot]Point{}
+	for _, p := range s.Found {
+		found[slot{p.Directory, p.Number}] = p
+	}
+	for i, p := range listed {
+		if p.Offsite || !p.In(s.Directory) {
+			continue
+		}
+		at, here := slot{p.Directory, p.Number}, slices.Contains(p.Hosts, s.Host)
+		switch f, exists := found[at]; {
+		case exists && f.ID == p.ID:
+			listed[i] = p.seen(f, s.Host)
+			delete(found, at)
+		case exists && here && f.Time.IsZero(): // no header is readable, so its ID is unknown
+			listed[i].Damage = f.Damage
+			delete(found, at)
+		case here:
+			listed[i] = p.without(s.Host, now)
+		}
+	}
+	for _, f := range s.Found {
+		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && s.Adopt(f) {
+			f.Hosts = []string{s.Host}
+			listed = append(listed, f)
+		}
+	}
+	return listed
+}
+
+// seen returns the listed point p as a host has now found it.
+func (p Point) seen(f Point, host string) Point {
+	switch {
+	case !p.MissingSince.IsZero():
+		f.Hosts = []string{host}
+	case slices.Contains(p.Hosts, host):
+		f.Hosts = p.Hosts
+	default:
+		f.Hosts = append(slices.Clone(p.Hosts), host)
+	}
+	if p.Kind == SiteCopy {
+		f.Kind, f.Site = p.Kind, p.Site
+	}
+	if f.Verified.IsZero() { // a read-only directory keeps no verification results
+		f.Verified = p.Verified
+		if !p.Verified.IsZero() {
+			f.Damage = cmp.Or(f.Damage, p.Damage)
+		}
+	}
+	return f
+}
+
+// without returns the point after a host has lost it. The last host stays named.
+func (p Point) without(host string, now time.Time) Point {
+	if len(p.Hosts) > 1 {
+		p.Hosts = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return h == host })
+	} else if p.MissingSince.IsZero() {
+		p.MissingSince = now
+	}
+	return p
+}
+
+// Expire removes hosts that have left the cluster, and points that have long been missing.
+func Expire(listed []Point, isMember func(host string) bool, now time.Time) []Point {
+	for i, p := range listed {
+		for _, host := range p.Hosts {
+			if !p.Offsite && !isMember(host) {
+				listed[i] = listed[i].without(host, now)
+			}
+		}
+	}
+	return slices.DeleteFunc(listed, func(p Point) bool { return !p.MissingSince.IsZero() && now.Sub(p.MissingSince) > missingRetention })
+}

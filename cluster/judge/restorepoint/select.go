@@ -1,0 +1,124 @@
+package restorepoint
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Owner identifies a guest. Its name does not: other clusters may use the same one.
+type Owner struct {
+	UUID    string
+	Cluster string
+	Created uint64 // Raft index at which the guest was created
+}
+
+// Owns reports whether a point that bears the guest's name was taken of this guest, whose UUID may have been changed since.
+// A point without a UUID can't be told apart, and is accepted.
+func (o Owner) Owns(uuid string, c Capture) bool {
+	return uuid == "" || strings.EqualFold(uuid, o.UUID) || c.Cluster != "" && c.Cluster == o.Cluster && c.Index >= o.Created
+}
+
+// Sort orders points from oldest to newest. The Raft index decides within a cluster, and the number within a directory.
+// Clocks, which may have been set back, only decide what is left.
+func Sort(points []Point) {
+	slices.SortFunc(points, func(a, b Point) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+	sortGroups(points, func(p Point) string { return p.Cluster }, func(a, b Point) int { return cmp.Compare(a.Index, b.Index) })
+	sortGroups(points, func(p Point) string {
+		if p.Directory == "" {
+			return ""
+		}
+		return fmt.Sprint(p.Directory, slices.Sorted(slices.Values(p.Hosts)), p.MissingSince.Unix())
+	}, func(a, b Point) int { return cmp.Compare(a.Number, b.Number) })
+}
+
+// sortGroups sorts the points of each group among the positions that the group occupies. "" is no group.
+func sortGroups(points []Point, group func(Point) string, compare func(a, b Point) int) {
+	positions, members := map[string][]int{}, map[string][]Point{}
+	for i, p := range points {
+		if g := group(p); g != "" {
+			positions[g], members[g] = append(positions[g], i), append(members[g], p)
+		}
+	}
+	for g, sorted := range members {
+		slices.SortStableFunc(sorted, compare)
+		for i, p := range sorted {
+			points[positions[g][i]] = p
+		}
+	}
+}
+
+// Newest selects the newest of sorted points that is not later than at; zero means no limit. If that point can't be
+// restored, the error names the next one that can, which is never substituted. Undo points are only restored by ID.
+func Newest(points []Point, at time.Time) (Point, error) {
+	points = slices.DeleteFunc(slices.Clone(points), func(p Point) bool { return p.Kind == Undo || p.Offsite || p.Status == OtherGuest })
+	if len(points) == 0 {
+		return Point{}, errors.New("the guest has no restore point: name the directory of its backups with --from")
+	}
+	oldest := points[0]
+	if at.Nanosecond() == 0 && !at.IsZero() { // listings show whole seconds
+		at = at.Add(time.Second - 1)
+	}
+	if points = slices.DeleteFunc(points, func(p Point) bool { return !at.IsZero() && p.Time.After(at) }); len(points) == 0 {
+		return Point{}, fmt.Errorf("there is no restore point from %s or earlier; the oldest is %s", FormatTime(at), oldest.Label())
+	}
+	newest := points[len(points)-1]
+	for _, p := range slices.Backward(points) {
+		switch {
+		case p.Status != Good:
+		case p.Capture == newest.Capture && (p.ID == newest.ID || p.Index != 0): // itself, or a copy of it
+			return p, nil
+		default:
+			return Point{}, fmt.Errorf("%s. The next older one is %s: name it to restore it instead", newest.Problem(), p.Label())
+		}
+	}
+	return Point{}, fmt.Errorf("%s, and no older restore point is usable", newest.Problem())
+}
+
+// Problem says why the point can't be restored; "" if it can.
+func (p Point) Problem() string {
+	switch p.Status {
+	case Damaged:
+		return p.Label() + " is damaged: " + p.Damage
+	case Unavailable:
+		return p.Label() + " is on a host that is unreachable"
+	case Missing:
+		return p.Label() + " has been missing since " + FormatTime(p.MissingSince)
+	case Remote:
+		return p.Label() + " can only be restored at that site"
+	case OtherGuest:
+		return p.Label() + " belongs to another guest, with UUID " + p.UUID
+	}
+	return ""
+}
+
+// ParseTime parses the time of --at. One without a zone is in local, and must not be ambiguous there.
+func ParseTime(text string, local *time.Location) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil && !t.IsZero() {
+		return t, nil
+	}
+	clock, utc := strings.CutSuffix(strings.TrimSpace(text), " UTC")
+	if utc {
+		local = time.UTC
+	}
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		t, err := time.ParseInLocation(layout, clock, local)
+		if err != nil || t.IsZero() {
+			continue
+		}
+		if t.Add(-time.Hour).Format(layout) == clock || t.Add(time.Hour).Format(layout) == clock {
+			return time.Time{}, fmt.Errorf("%q is skipped or repeated by daylight saving time: give it in UTC", text)
+		}
+		return t, nil
+	}
+	return time.Time{}, fmt.Errorf(`%.60q is not a time: write "2026-12-24 18:30", "2026-12-24 17:30:00 UTC" or RFC 3339`, text)
+}
+
+// Superseded reports whether sorted points have a good, verified snapshot that is newer than the named one.
+func Superseded(points []Point, host, name string) bool {
+	i := slices.IndexFunc(points, func(p Point) bool { return p.Name == name && slices.Contains(p.Hosts, host) })
+	return i >= 0 && slices.ContainsFunc(points[i+1:], func(p Point) bool { return p.Kind == Snapshot && p.Status == Good && !p.Verified.IsZero() })
+}

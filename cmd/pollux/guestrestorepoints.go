@@ -1,0 +1,70 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/console"
+)
+
+func (p *program) guestRestorePointsCommand() *cobra.Command {
+	var scan string
+	cmd := &cobra.Command{
+		Use:   "restore-points NAME",
+		Short: "List the backups, snapshots and site copies of a guest",
+		Long: `List the restore points of a guest, oldest first, including those on unreachable hosts. Each holds every write that was
+acknowledged before its time. "pollux guest restore NAME ID" restores one.
+
+--scan first adds the backups in a directory, for example on a new cluster. The guest need not exist.`,
+		Example:           "  pollux guest restore-points ehr\n  pollux guest restore-points ehr --scan /backup/pollux",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			var list *console.RestorePoints
+			if cmd.Flags().Changed("scan") {
+				list, err = p.client().ScanBackups(cmd.Context(), args[0], console.ScanRequest{Directory: filepath.Clean(scan), Operator: operator()})
+			} else {
+				list, err = p.client().RestorePoints(cmd.Context(), args[0])
+			}
+			if err != nil {
+				return err
+			}
+			warn(cmd, list.Warnings)
+			return p.write(cmd.OutOrStdout(), list, func(w io.Writer) { showRestorePoints(w, list.Points) })
+		},
+	}
+	cmd.Flags().StringVar(&scan, "scan", "", "add the backups in this directory on the hosts to the list")
+	return p.withOutput(cmd)
+}
+
+func showRestorePoints(w io.Writer, points []console.RestorePoint) {
+	if len(points) == 0 {
+		fmt.Fprintln(w, "no restore points; --scan DIRECTORY adds existing backups")
+		return
+	}
+	when := func(t time.Time) string {
+		if t.IsZero() {
+			return "-"
+		}
+		return t.Local().Format(time.DateTime + " MST")
+	}
+	fmt.Fprintln(w, "ID\tTIME\tKIND\tSTATUS\tGUEST WAS\tSIZE\tVERIFIED\tLOCATION")
+	for _, p := range points {
+		kind := string(p.Kind)
+		if p.Memory {
+			kind += "+memory"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.ID, when(p.Time), kind, p.Status, cmp.Or(p.GuestState, "-"), bytesText(uint64(p.Bytes)), when(p.Verified), p.Location())
+	}
+	for _, p := range points {
+		if p.Status == restorepoint.Damaged {
+			fmt.Fprintf(w, "%s: %s\n", p.ID, p.Damage)
+		}
+	}
+}

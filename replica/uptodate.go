@@ -1,0 +1,57 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/core"
+)
+
+// progress tracks whether the store has every write that the guest has acknowledged to a client. It lacks some while an
+// acknowledged epoch is being applied, and in lockstep from a run's first output until the next epoch.
+type progress struct {
+	epoch    pact.Epoch // the last one passed to the store
+	runAhead bool
+	upToDate uint64 // counts the moments at which nothing was lacking
+}
+
+// noteEpoch is called when an epoch has been passed to the store.
+func (s *Side) noteEpoch(e pact.Epoch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.progress = progress{epoch: e, upToDate: s.progress.upToDate + 1}
+}
+
+// noteHeartbeat is called for each heartbeat of the primary, and reports whether the replica is up to date.
+func (s *Side) noteHeartbeat() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.progress.runAhead {
+		s.progress.upToDate++
+	}
+	return !s.progress.runAhead
+}
+
+// AwaitUpToDate waits until the store has been given every write that was acknowledged before the call, and returns
+// the epoch that holds them. On the primary it returns 0 at once.
+func (s *Side) AwaitUpToDate(ctx context.Context) (pact.Epoch, error) {
+	look := func() (core.State, progress) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.core.State(), s.progress
+	}
+	_, before := look()
+	for {
+		switch state, now := look(); {
+		case state == core.Primary:
+			return 0, nil
+		case state == core.Replica && now.upToDate > before.upToDate:
+			return now.epoch, nil
+		case state != core.Replica || ctx.Err() != nil:
+			return 0, fmt.Errorf("the replica on this host does not receive checkpoints (%s) and may be out of date: use the host that runs the guest", state)
+		}
+		time.Sleep(2 * time.Millisecond)
+	}
+}
