@@ -112,9 +112,13 @@ var seen = map[string]string{
 		pact.Party: Host
 		pact.Spec: Clock Firmware Hosts Initrd Kernel Mode OnPanic StartAfter
 		pact.Restored: ID
+		link.BackupOutcome: Error Note Path
 		console.Snapshots: Silent
 		snapshotplan.Plan: When Zone
-		hostinfo.DiskJob: Error Guest Host ID Kind Of Step
+		console.RestorePoints: Warnings
+		restorepoint.Point: Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID
+		restorepoint.Capture: Cluster GuestState
+		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
 		pact.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power
@@ -181,8 +185,10 @@ var looks = map[string]any{
 	"GET /api/v1/guests/{name}/story":     &console.Story{},
 	"GET /api/v1/guests/{name}/snapshots": console.Snapshots{},
 	"GET /api/v1/disk-jobs":               []console.DiskJob{},
-	"GET /api/v1/coverage":                []console.Coverage{},
-	"GET /metrics":                        struct{}{}, // numbers, and names that everybody reads in the status
+
+	"GET /api/v1/guests/{name}/restore-points": console.RestorePoints{},
+	"GET /api/v1/coverage":                     []console.Coverage{},
+	"GET /metrics":                             struct{}{}, // numbers, and names that everybody reads in the status
 }
 
 // fill puts a text of its own into every text of a type, and tells where.

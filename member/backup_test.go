@@ -58,7 +58,7 @@ func TestBackupAndHardware(t *testing.T) {
 		}
 		for i := range s.Disks {
 			b, err := os.ReadFile(filepath.Join(dir, fmt.Sprintf("g-disk%d.raw", i)))
-			if want := fmt.Sprintf("disk %d of %s", i, on); err != nil || string(b) != want {
+			if want := fmt.Sprintf("disk %d of %s", i, on); err != nil || strings.TrimRight(string(b), "\x00") != want {
 				t.Errorf("%q, %v; want %q", b, err, want)
 			}
 		}
@@ -112,8 +112,11 @@ func TestBackupAndHardware(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.sees("stopped with what has waited", func(g *console.Guest) bool { return g.State == "stopped" && g.Spec.CPUs == 3 })
-	if _, _, err := backup(dirs, ""); err == nil || !strings.Contains(err.Error(), "disk export") {
-		t.Errorf("a backup of a guest that is stopped: %v", err)
+	if begun, err := a.client.Backup(ctx, "g", console.BackupRequest{Directory: dirs}); err != nil || a.ends(begun.Job) != "" {
+		t.Errorf("a backup of a guest that is stopped: %+v, %v", begun, err)
+	}
+	if info, err := os.Stat(filepath.Join(dirs, "g-disk1.raw")); err != nil || uint64(info.Size()) != s.Disks[1].SizeBytes {
+		t.Errorf("its raw file: %v, %v", info, err)
 	}
 	g, err := a.client.SetHardware(ctx, "g", more)
 	if err != nil || g.Spec.MemoryBytes != more.MemoryBytes || g.Spec.CPUs != 2 || g.Spec.Disks[1].SizeBytes != more.DiskBytes[1] || g.Spec.Disks[0].SizeBytes != s.Disks[0].SizeBytes {

@@ -329,7 +329,9 @@ func (f *fake) backUp(m link.Message) {
 	}
 	defer m.File.Close()
 	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.Party.Host), "", ""
-	if m.Order.Stream {
+	if strings.Contains(m.Order.Path, "full") {
+		why = "no space left on device"
+	} else {
 		d := link.BackupDisk{Conn: m.File, Number: m.Order.Disk}
 		write := func() error {
 			return cmp.Or(d.Truncate(1<<20), d.Data([]byte(text), 0, true), d.Zeros(1<<16, 15<<16))
@@ -357,14 +359,9 @@ func (f *fake) backUp(m link.Message) {
 			}
 		}
 		note = d.Note
-	} else {
-		fmt.Fprint(m.File, text)
 	}
 	if f.backupFiles++; f.backupFiles == m.Order.Files {
 		f.backup = &link.Backup{Path: m.Order.Path, Done: true, Turn: f.backups, Note: note, Error: why}
-		if strings.Contains(m.Order.Path, "full") {
-			f.backup.Error = "no space left on device"
-		}
 	}
 }
 

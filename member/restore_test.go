@@ -163,7 +163,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	data, err := os.ReadFile(image)
 	check(err)
 	check(os.WriteFile(image, bytes.Replace(data, []byte("disk 0 of a"), []byte("disk 0 of x"), 1), 0o600))
-	begun, err := c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})
+	begun, err := c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Backup: 2, Confirm: "g"})
 	check(err)
 	if why := w.ends(begun.ID); !strings.Contains(why, "damaged") || !strings.Contains(why, "nothing was changed") {
 		t.Error(why)

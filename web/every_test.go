@@ -70,6 +70,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/delete-snapshot": doneTo("kept", "delete-snapshot", url.Values{"name": {"kept"}, "snapshot": {"before"}}),
 	"POST /api/v1/guests/{name}/cancel":          doneTo("kept", "cancel", url.Values{"for": {"twin"}}),
 
+	"POST /api/v1/guests/{name}/scan-backups":      {"/guests/reports/scan-backups", url.Values{"directory": {"/b"}}, "/guests/reports/restore-points", `action="/guests/reports/scan-backups"`},
 	"POST /api/v1/guests/{name}/snapshot-schedule": doneTo("ehr-web", "snapshot-schedule", url.Values{"when": {"daily 02:00"}, "days": {"7"}}),
 
 	"POST /api/v1/members/{name}/maintenance-window":   {"/hosts/a/window", url.Values{"from": {"22:00"}, "until": {"23:00"}, "zone": {"UTC"}}, "/hosts/a", `href="/hosts/a/window"`},
@@ -160,6 +161,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site.WithSeals(time.Now())
 		site.WithTasks(time.Now())
 		site.WithPool()
+		site.WithRestorePoints("reports")
 		site.Set("/guests/crashed", crashed)
 		site.Set("/guests/exported", exported)
 		site.Set("/guests/kept", withSnapshot)

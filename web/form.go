@@ -68,6 +68,7 @@ func forms() []form {
 		{path: "/restore/{name}/cancel", order: cancelRestore},
 		{path: "/create", page: "sheet", order: takeCreate},
 		{path: "/hosts/{name}/do/{order}", page: "order", order: ofMachines.take},
+		{path: "/guests/{name}/scan-backups", order: takeScan},
 		{path: "/guests/{name}/labels", page: "sheet", order: takeLabels},
 		{path: "/guests/{name}/do/{order}", page: "order", order: ofGuests.take},
 		{path: "/account/password", page: "account", order: changePassword},

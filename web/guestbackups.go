@@ -62,7 +62,7 @@ var (
 	runPlanOrder = order[*console.Guest]{
 		ID: "backup-run", Title: "Back up now", Admin: true, Rare: true, checked: true, body: plainly,
 		Notice: "%[1]s is backed up as its plan says, without waiting for its time. The backup counts among those that are kept.",
-		fits:   func(g *console.Guest) bool { return runs(g) && hasPlan(g) && !backsUp(g) },
+		fits:   func(g *console.Guest) bool { return (runs(g) || stopped(g)) && hasPlan(g) && !backsUp(g) },
 	}
 	stopBackupOrder = order[*console.Guest]{
 		ID: "backup-stop", Title: "Stop the backup", fits: backsUp, checked: true, body: plainly,
@@ -70,8 +70,11 @@ var (
 	}
 )
 
-func planBody(_ *console.Guest, q url.Values) (map[string]any, error) {
+func planBody(g *console.Guest, q url.Values) (map[string]any, error) {
 	body := map[string]any{"check": q.Get("check") == readBack}
+	if hasPlan(g) && g.Backups.Plan.NoFreeze {
+		body["no_freeze"] = true
+	}
 	for _, name := range []string{"when", "zone", "directory", "host"} {
 		body[name] = strings.TrimSpace(q.Get(name))
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -36,13 +37,13 @@ func TestPagesShowBackups(t *testing.T) {
 
 func TestThePlanOfAForm(t *testing.T) {
 	want := map[string]any{"when": "daily 02:00", "zone": "", "directory": "/srv", "host": "", "keep": int64(3), "full_every": int64(2), "overdue_after_seconds": int64(5400), "check": true}
-	if got, err := planBody(nil, planForm); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := planBody(&console.Guest{}, planForm); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
 	for _, keep := range []string{"0", "1.5", "many"} {
 		q := maps.Clone(planForm)
 		q.Set("keep", keep)
-		if got, err := planBody(nil, q); err == nil {
+		if got, err := planBody(&console.Guest{}, q); err == nil {
 			t.Errorf("%q is taken: %v", keep, got)
 		}
 	}

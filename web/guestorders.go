@@ -114,7 +114,8 @@ var orders = []order[*console.Guest]{
 			n, err := measure(q, "memory", 1<<20)
 			return map[string]any{"memory_bytes": uint64(n)}, err
 		}},
-	{ID: "backup", Rare: true, Title: "Back up its disks", Admin: true, Notice: "The disks of %[1]s are copied as of one moment, into new files on the host with its replica. Without one they are on %[2]s. Its users notice nothing.", fits: runs,
+	{ID: "backup", Rare: true, Title: "Back up its disks", Admin: true, Notice: "The disks of %[1]s are copied as of one moment, into new files on the host with its replica. Without one they are on %[2]s. If it has an agent, its file systems are frozen for a moment.",
+		fits: func(g *console.Guest) bool { return runs(g) || stopped(g) },
 		Fields: []guestField{{Name: "directory", Label: "Directory on that host", Must: true},
 			{Name: "holds", Label: "The files hold", Choices: []string{"what has changed since the last backup there", "the whole disks, as raw files"}}},
 		body: func(_ *console.Guest, q url.Values) (map[string]any, error) {

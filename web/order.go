@@ -39,6 +39,8 @@ type order[T any] struct {
 	body    func(T, url.Values) (map[string]any, error)
 	// answer is what is shown of the API's answer. nil: the page that offers the order shows what comes of it.
 	answer func(T, json.RawMessage) (*view, string, error)
+	// restores has the dry run shown and confirmed first: see reviewRestore.
+	restores bool
 	// gone says that there is no such page any more.
 	gone bool
 }
@@ -46,8 +48,9 @@ type order[T any] struct {
 // field is something that an order has to know.
 type field[T any] struct {
 	Name, Label, Help string
-	Choices           []string         // empty: a text
-	Offers            func(T) []string // choices that depend on T
+	Choices           []string                 // empty: a text
+	Offers            func(T) []string         // choices that depend on T
+	Options           func(*visit, T) []option // choices that the API lists. The page's address may select one
 	Must              bool
 	Now               func(T) string // what is in it at first
 	Zero              string         // what 0 stands for, where that is no number. People see and leave the field empty
@@ -84,6 +87,7 @@ type offer struct {
 type choice struct {
 	Name, Label, Help string
 	Choices           []string
+	Options           []option
 	Must              bool
 	Unset             bool // it may be not set
 	Value             string
@@ -117,7 +121,7 @@ func (o *order[T]) now(t T) string {
 }
 
 // form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
-func (a *about[T]) form(o *order[T], t T, typed url.Values) offer {
+func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
 	f := a.offer(o, t)
 	for _, i := range o.Fields {
 		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must}
@@ -126,6 +130,9 @@ func (a *about[T]) form(o *order[T], t T, typed url.Values) offer {
 		}
 		if i.Offers != nil {
 			c.Choices = i.Offers(t)
+		}
+		if i.Options != nil {
+			c.Options, c.Value = i.Options(v, t), v.URL.Query().Get(i.Name)
 		}
 		switch {
 		case typed != nil:
@@ -172,7 +179,7 @@ func (a *about[T]) look(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := a.form(o, t, nil)
+	f := a.form(v, o, t, nil)
 	if o.checked {
 		var said json.RawMessage
 		var into any
@@ -239,12 +246,17 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 			q.Set(f.Name, "0")
 		}
 	}
-	if err = o.filled(a.name(t), q); err == nil {
+	if err = o.filled(a.name(t), q); err == nil && o.restores && !reviewed(q) {
+		var plan console.DiskJobBegun
+		if err = a.carryOut(v, o, t, q, true, &plan); err == nil {
+			return "", reviewRestore(plan, q), nil
+		}
+	} else if err == nil {
 		err = a.carryOut(v, o, t, q, false, into)
 	}
 	if err != nil {
 		e := asError(err)
-		f := a.form(o, t, q)
+		f := a.form(v, o, t, q)
 		f.Against, f.Refused = e.Message, true
 		again := o.question(f)
 		again.Heading, again.status = fmt.Sprintf("%s: %s is not done", o.Title, f.Name), e.Code.HTTPStatus()

@@ -16,6 +16,7 @@ func pages() []page {
 		{path: "/import", name: "import", fixed: true, look: lookImport},
 		{path: "/guests/{name}", name: "guest", look: lookGuest},
 		{path: "/guests/{name}/load", name: "load", look: lookGuestLoad},
+		{path: "/guests/{name}/restore-points", name: "restorepoints", look: lookRestorePoints},
 		{path: "/guests/{name}/evidence", name: "evidence", fixed: true, look: lookEvidence},
 		{path: "/guests/{name}/labels", name: "sheet", fixed: true, look: lookLabels},
 		{path: "/guests/{name}/console", name: "console", look: lookConsole},

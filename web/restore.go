@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -55,8 +54,9 @@ var (
 	newName       = guestField{Name: "as", Label: "Name of the new guest", Must: true}
 	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
 	whichBackup   = []guestField{
-		{Name: "directory", Label: "Directory of the backups, on one of the hosts", Must: true},
-		{Name: "backup", Label: "Number of the backup", Help: "As in the names of its files. Empty: the newest"},
+		{Name: "point", Label: "Restore point", Options: pointOptions},
+		{Name: "directory", Label: "Or a backup directory on one of the hosts"},
+		{Name: "backup", Label: "Number of the backup", Help: "As in the names of its files. Empty: the newest. The next page shows its date"},
 	}
 )
 
@@ -66,6 +66,11 @@ func restoreBody(g *console.Guest, q url.Values) (map[string]any, error) {
 	body := map[string]any{
 		"directory": field("directory"), "as": field("as"), "confirm": g.Name,
 		"start": field("then") == starts || field("then") == startsAlone, "isolated": field("then") == startsAlone,
+	}
+	for _, name := range []string{"point", "host"} {
+		if field(name) != "" {
+			body[name] = field(name)
+		}
 	}
 	if field("what") == disksOnly {
 		body["disks_only"] = true
@@ -127,14 +132,14 @@ var diskOrders = []order[*console.Guest]{
 			}, err
 		}},
 	{ID: "revert", Rare: true, Title: "Go back to a snapshot", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a snapshot, and its memory if it has one. All that it has written since is lost, and disks that it got later are empty.",
-		fits: func(g *console.Guest) bool { return (stopped(g) || g.State == health.Suspended) && hasSnapshots(g) }, body: restoreBody,
+		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, body: restoreBody,
 		Fields: []guestField{whichSnapshot, {Name: "what", Label: "It gets", Choices: []string{allItHas, disksOnly}}, afterwards}},
 	{ID: "delete-snapshot", Rare: true, Title: "Delete a snapshot", Admin: true, Typed: true, Notice: "%[1]s can't go back to this snapshot any more. Its other ones stay as they are.",
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, body: text("snapshot")},
 	{ID: "restore", Rare: true, Title: "Restore a backup", Admin: true, Typed: true, Notice: "%[1]s gets the disks of a backup. All that it has written since is lost, and disks that it got later are empty.",
-		fits: stopped, Fields: append(slices.Clone(whichBackup), afterwards), body: restoreBody},
+		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), afterwards), body: restoreBody},
 	{ID: "restore-as", path: "restore", Rare: true, Title: "Restore a backup as a new guest", Admin: true, Notice: "A new guest gets the disks of a backup of %[1]s, which stays as it is.",
-		Fields: append(slices.Clone(whichBackup), newName, afterwards), body: restoreAsBody},
+		Fields: append(slices.Clone(whichBackup), newName, afterwards), restores: true, body: restoreAsBody},
 	{ID: "clone", Rare: true, Title: "Clone", Admin: true, Notice: "A new guest gets a copy of the disks of %[1]s, whose users notice nothing. It has the same host name and fixed IP addresses.",
 		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, afterwards},
 		body:   restoreAsBody},

@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -46,11 +47,49 @@ func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
 	if answer := post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"x"}}); answer.Code != 400 || !strings.Contains(answer.Body.String(), "no number") {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
-	post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"3"}, "bridge": {"lan"}, "then": {starts}})
+	post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"3"}, "bridge": {"lan"}, "then": {starts}, "reviewed": {"yes"}})
 	post(w, "/restore/lost/cancel", nil)
 	// It confirms nothing: a guest of that name keeps its disks.
 	const want = "[{POST /guests/lost/restore map[as: backup:3 bridge:lan directory:/b isolated:false snapshot: start:true]} {POST /guests/lost/cancel map[]}]"
 	if got := fmt.Sprint(site.Orders()); got != want {
 		t.Errorf("ordered is %s", got)
+	}
+}
+
+// No form restores before it has shown the date, the loss and the warnings. It then restores the point that it has shown.
+func TestRestoreIsReviewedFirst(t *testing.T) {
+	for _, order := range []string{"restore", "restore-as", "revert"} {
+		site := invented.Night().WithPast(time.Now())
+		site.Set("/guests/kept", withSnapshot)
+		site.Set("/guests/kept/"+strings.TrimSuffix(order, "-as"), invented.M{
+			"guest": "kept", "host": "a", "point": "3f9a1c07b2e4", "backup": 3, "time": "2026-12-01T10:00:00Z",
+			"given_up": []string{"a week is lost"}, "warnings": []string{"<b> may be newer"},
+		})
+		w, path := New(site, nil), "/guests/kept/do/"+order
+		page := post(w, path, url.Values{"name": {"kept"}, "directory": {"/b"}, "backup": {"3"}, "snapshot": {"before"}, "as": {"x"}}).Body.String()
+		for _, want := range []string{"2026-12-01 10:00:00 UTC", "a week is lost", "&lt;b&gt; may be newer"} {
+			if !strings.Contains(page, want) {
+				t.Errorf("%s: the review lacks %q", order, want)
+			}
+		}
+		confirmed := url.Values{}
+		for _, field := range regexp.MustCompile(`type="hidden" name="(.*?)" value="(.*?)"`).FindAllStringSubmatch(page, -1) {
+			confirmed.Set(field[1], field[2])
+		}
+		post(w, path, confirmed)
+		if o := site.Orders(); len(o) != 2 || o[0].Body["dry_run"] != true || o[1].Body["dry_run"] != nil || o[1].Body["point"] != "3f9a1c07b2e4" || o[1].Body["backup"] != nil {
+			t.Errorf("%s: requests %v", order, o)
+		}
+	}
+}
+
+func TestRestorePointsAreOffered(t *testing.T) {
+	w := New(invented.Night().WithPast(time.Now()).WithRestorePoints("reports"), nil)
+	const link = "/guests/reports/do/restore?point=3f9a1c07b2e4"
+	if _, page := get(t, w, "/guests/reports/restore-points"); !strings.Contains(page, link) || strings.Count(page, "?point=") != 1 || !strings.Contains(page, "before-upgrade on b") {
+		t.Errorf("the list:\n%s", page)
+	}
+	if _, page := get(t, w, link); !strings.Contains(page, `value="3f9a1c07b2e4" selected`) || !strings.Contains(page, "UTC, snapshot, unavailable") {
+		t.Errorf("the form:\n%s", page)
 	}
 }

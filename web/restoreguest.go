@@ -18,7 +18,7 @@ func lookRestore(v *visit) (*view, error) {
 	if err := v.admin(); err != nil {
 		return nil, err
 	}
-	return restoreForm(url.Values{}, nil), nil
+	return restoreForm(v.URL.Query(), nil), nil
 }
 
 func restoreForm(q url.Values, wrong faults) *view {
@@ -50,11 +50,17 @@ func takeRestore(v *visit, q url.Values) (string, *view, error) {
 		return "", restoreForm(q, wrong), nil
 	}
 	body["bridge"] = strings.TrimSpace(q.Get("bridge"))
-	if err := v.web.api.Ask(v.Request, http.MethodPost, "/api/v1/guests/"+url.PathEscape(name)+"/restore", body, nil); err != nil {
-		if e := asError(err); e.Code != console.CodeNeedsConfirmation {
-			return "", restoreForm(q, faults{"": e.Message}), nil
-		}
+	if !reviewed(q) {
+		body["dry_run"] = true
+	}
+	var plan console.DiskJobBegun
+	switch err := v.web.api.Ask(v.Request, http.MethodPost, "/api/v1/guests/"+url.PathEscape(name)+"/restore", body, &plan); {
+	case err != nil && asError(err).Code != console.CodeNeedsConfirmation:
+		return "", restoreForm(q, faults{"": asError(err).Message}), nil
+	case err != nil || len(plan.GivenUp) > 0:
 		return "", restoreForm(q, faults{"name": "There is a guest " + strconv.Quote(name) + ". Its own page restores it."}), nil
+	case !reviewed(q):
+		return "", reviewRestore(plan, q), nil
 	}
 	return "/guests", nil, nil
 }
@@ -68,6 +74,6 @@ func cancelRestore(v *visit, _ url.Values) (string, *view, error) {
 func (v *visit) coming(rows []row) []console.DiskJob {
 	all, _ := shared[[]console.DiskJob](v, "/disk-jobs") // the guests are worth showing without them
 	return slices.DeleteFunc(slices.Clone(all), func(j console.DiskJob) bool {
-		return j.Kind == hostinfo.JobSnapshot || j.Done && j.Error == "" || slices.ContainsFunc(rows, func(r row) bool { return r.Name == j.Guest })
+		return j.Kind == hostinfo.JobSnapshot || j.Kind == hostinfo.JobBackup || j.Done && j.Error == "" || slices.ContainsFunc(rows, func(r row) bool { return r.Name == j.Guest })
 	})
 }

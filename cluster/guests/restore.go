@@ -180,7 +180,7 @@ func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]stri
 	host := cmp.Or(w.Host, of.CurrentDisk.Host)
 	switch {
 	case w.From.Snapshot != "":
-		host, err = holder(reports, of, w.From.Snapshot, w.Host)
+		host, err = r.holder(reports, of, w.From.Snapshot, w.Host)
 	case !of.Spec.KeepsState():
 		err = refuse(errors.New("the guest has no disk that it writes to"))
 	case of.Runs():
@@ -307,7 +307,7 @@ func snapshotsOf(reports map[string]peers.HostInfo, a pact.Assignment) (all []ho
 }
 
 // holder is the host that has a guest's snapshot. host is the one that an operator has named, if any.
-func holder(reports map[string]peers.HostInfo, a pact.Assignment, name, host string) (string, error) {
+func (r *Restores) holder(reports map[string]peers.HostInfo, a pact.Assignment, name, host string) (string, error) {
 	found := slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return n.Name != name || host != "" && n.Host != host })
 	switch {
 	case len(found) == 1:
@@ -319,7 +319,13 @@ func holder(reports map[string]peers.HostInfo, a pact.Assignment, name, host str
 	if host != "" {
 		why += " on " + plain.Shell(host)
 	}
-	for _, h := range a.Spec.Hosts {
+	hosts := a.Spec.Hosts
+	for _, p := range r.catalog.List(a.Guest) {
+		if p.Name == name {
+			hosts = p.Hosts
+		}
+	}
+	for _, h := range hosts {
 		if _, answers := reports[h]; !answers {
 			why += fmt.Sprintf(", unless %s has it, which does not answer", h)
 		}
@@ -333,7 +339,7 @@ func (r *Restores) DeleteSnapshot(ctx context.Context, guest, name, host, operat
 	if err != nil {
 		return err
 	}
-	if host, err = holder(r.p.Reports.All(ctx, peers.AnswerTime), a, name, host); err != nil {
+	if host, err = r.holder(r.p.Reports.All(ctx, peers.AnswerTime), a, name, host); err != nil {
 		return err
 	}
 	if err := r.p.Log.Record(ctx, operator, guest, restores.Forget, map[string]any{"snapshot": name, "host": host}); err != nil {

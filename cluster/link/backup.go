@@ -1,5 +1,7 @@
 package link
 
+import "slices"
+
 // OrderBackup has the process copy its disks as of one moment. It comes once for each disk, with the file that this one is copied to. Path is
 // the directory of all, Disk the disk's number, and Files how many are to come.
 const OrderBackup = "backup"
@@ -18,4 +20,27 @@ type Backup struct {
 	Turn int `json:"turn"`
 	// Note says what was written, where the files are a series: one line for each.
 	Note string `json:"note,omitempty"`
+	// Recent are the last backups that have ended, oldest first. The daemon adds them for clients that poll: the next
+	// backup or snapshot may begin before they have seen the end of theirs.
+	Recent []BackupOutcome `json:"recent,omitempty"`
+}
+
+// BackupOutcome is how a Backup has ended.
+type BackupOutcome struct {
+	Path  string `json:"path"`
+	Error string `json:"error,omitempty"`
+	Note  string `json:"note,omitempty"`
+}
+
+// Into returns the state of the last backup into a directory; nil if none is known. b may be nil.
+func (b *Backup) Into(dir string) *Backup {
+	if b == nil || b.Path == dir {
+		return b
+	}
+	for _, o := range slices.Backward(b.Recent) {
+		if o.Path == dir {
+			return &Backup{Path: dir, Done: true, Error: o.Error, Note: o.Note}
+		}
+	}
+	return nil
 }

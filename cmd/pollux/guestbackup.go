@@ -69,7 +69,7 @@ disks as raw files (NAME-disk0.raw and so on).`,
 					return err
 				}
 			} else if !r.DryRun {
-				switch b, err := p.backedUp(ctx, name, begun.Host); {
+				switch b, err := p.backedUp(ctx, name, begun.Host, r.Directory); {
 				case ctx.Err() != nil:
 					return &exitError{exitTimeout, fmt.Errorf("the backup is not done yet, and goes on: `pollux guest status %s -o json` shows it", plain.Shell(name))}
 				case err != nil:
@@ -100,7 +100,7 @@ disks as raw files (NAME-disk0.raw and so on).`,
 }
 
 // backedUp waits for the end of a backup that a host's process was ordered to make.
-func (p *program) backedUp(ctx context.Context, guest, host string) (*link.Backup, error) {
+func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.Backup, error) {
 	for heard := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -111,7 +111,7 @@ func (p *program) backedUp(ctx context.Context, guest, host string) (*link.Backu
 		if err == nil {
 			err = fmt.Errorf("%s tells of no process of the guest", host)
 			if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host && p.Status != nil }); i >= 0 {
-				b := g.Processes[i].Status.Backup
+				b := g.Processes[i].Status.Backup.Into(dir)
 				switch {
 				case b == nil:
 					return nil, fmt.Errorf("the guest's process on %s has ended before the backup was done: give the order again", host)

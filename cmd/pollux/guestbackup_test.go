@@ -20,6 +20,9 @@ func TestABackupIsWaitedFor(t *testing.T) {
 	defer func(every, silence time.Duration) { backupEvery, backupSilence = every, silence }(backupEvery, backupSilence)
 	backupEvery = time.Millisecond
 	tells := func(b *link.Backup) *console.Guest {
+		if b != nil {
+			b.Path = "/backup/today"
+		}
 		return &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}, {Host: "b", Status: &link.Status{Backup: b}}}}
 	}
 	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}}}

@@ -3,6 +3,7 @@ package released
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/base/durable"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/replica/suspend"
 )
@@ -26,6 +28,7 @@ func TestFixtureCluster(t *testing.T) {
 		t.Run("archive", r.checkArchive)
 		t.Run("sealed", r.checkSealedLogs)
 		t.Run("suspended", r.checkSuspended)
+		t.Run("points", r.checkRestorePoints)
 		// These replace the guest's memory and disk.
 		t.Run("snapshot", r.checkSnapshot)
 		t.Run("backups", r.checkBackups)
@@ -102,6 +105,21 @@ func (r *fixtureRig) checkSealedLogs(t *testing.T) {
 func (r *fixtureRig) checkSuspended(t *testing.T) {
 	r.checkSavedMemory(t, "a", "suspend")
 	r.checkSavedMemory(t, "b", "suspend")
+}
+
+// The release's backups, snapshots and site copies are listed and verified without being asked for.
+func (r *fixtureRig) checkRestorePoints(t *testing.T) {
+	lists := func(member string, kind restorepoint.Kind, want int) {
+		r.await(t, fmt.Sprint(want, " verified points of kind ", kind), func() bool {
+			list, err := r.client(member).RestorePoints(t.Context(), "ledger")
+			return err == nil && want == len(slices.DeleteFunc(list.Points, func(p restorepoint.Point) bool {
+				return p.Kind != kind || p.Status != restorepoint.Good || p.Verified.IsZero() || p.Time.IsZero() || p.UUID == ""
+			}))
+		})
+	}
+	lists("w", restorepoint.Backup, 3)
+	lists("w", restorepoint.Snapshot, 1)
+	lists("s", restorepoint.SiteCopy, 3)
 }
 
 func (r *fixtureRig) checkSnapshot(t *testing.T) {

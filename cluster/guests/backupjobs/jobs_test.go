@@ -3,6 +3,7 @@ package backupjobs
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
@@ -30,7 +33,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
 	group := tasks.New(ctx)
 	t.Cleanup(group.Wait)
-	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(keeper.Host), Records: records.New(zap.NewNop())})
+	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(keeper.Host), Desk: new(restores.Desk), Catalog: catalog.New(catalog.Parts{}), Records: records.New(zap.NewNop())})
 	plan := func(guest string, age time.Duration) *pact.Assignment {
 		consensustest.Guest(t, node, guest, pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, pact.Command{Kind: pact.Start, By: pact.Party{Host: "a", Incarnation: 1}})
 		a, _ := node.Guest(guest)
@@ -72,5 +75,28 @@ func TestNobodyWaitsForAFileSystemThatHangs(t *testing.T) {
 	})
 	if err == nil {
 		t.Error("it is done")
+	}
+}
+
+// The plan's directory was a mount point, and is an ordinary directory now.
+func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
+	dir, err := os.MkdirTemp("/var/tmp", "pollux-mount") // where hosts let people write
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	node, ctx := consensustest.Alone(t, "a"), t.Context()
+	j := New(Parts{Config: &config.Config{Name: "a"}, Node: node})
+	consensustest.Guest(t, node, "g", pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
+	a, _ := node.Guest("g")
+	if err := j.update(ctx, &a, func(s *backupplan.State) error { s.SetMount("a", dir); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	_, err = (&attempt{Jobs: j, guest: a, plan: backupplan.Plan{Directory: dir}, claim: backupplan.Claim{Host: "a"}}).make(ctx)
+	if err == nil || !strings.Contains(err.Error(), "nothing is mounted at "+dir) {
+		t.Errorf("the backup: %v", err)
+	}
+	if err := j.recordMounts(ctx, &a, dir); err != nil || j.State(&a).Mounts["a"] != j.mountHere(ctx, "/var/tmp") {
+		t.Errorf("after the plan was set again: %v, %v", j.State(&a).Mounts, err)
 	}
 }

@@ -63,15 +63,38 @@ func (j *Jobs) Locations() (all []catalog.Location) {
 	return all
 }
 
-// OnDamage starts a new series if a point in the directory of its guest's plan is damaged.
+// OnDamage starts a new series if the damaged point is in the directory of its guest's plan, and corrects the guest's last good backup.
 func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
 	a, exists := j.p.Node.Guest(p.Guest)
-	if plan := j.State(&a).Plan; !exists || plan == nil || !p.In(plan.Directory) || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
+	if !exists || p.Kind != restorepoint.Backup || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
 		return
 	}
-	if err := j.StartNewSeries(ctx, &a); err != nil {
-		j.p.Log.Warn("start a full backup after damage", zap.String("guest", p.Guest), zap.Error(err))
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	err := j.update(ctx, &a, func(s *backupplan.State) error {
+		if s.Last = lastGood(s.Last, j.p.Catalog.List(p.Guest)); s.Plan != nil && p.In(s.Plan.Directory) {
+			s.Renew(time.Now().UTC())
+		}
+		return nil
+	})
+	if err != nil {
+		j.p.Log.Warn("record a damaged backup", zap.String("guest", p.Guest), zap.Error(err))
 	}
+}
+
+// lastGood returns last or, if that is damaged, the newest backup that is not.
+func lastGood(last *backupplan.Backup, points []restorepoint.Point) *backupplan.Backup {
+	if last == nil || !slices.ContainsFunc(points, func(p restorepoint.Point) bool {
+		return p.Status == restorepoint.Damaged && p.Directory == last.Directory && p.Number == last.Number && slices.Contains(p.Hosts, last.Host)
+	}) {
+		return last
+	}
+	for _, p := range slices.Backward(points) {
+		if p.Kind == restorepoint.Backup && (p.Status == restorepoint.Good || p.Status == restorepoint.Unavailable) {
+			return &backupplan.Backup{At: p.Time, Host: p.Hosts[0], Directory: p.Directory, Number: p.Number, Bytes: p.Bytes, Checked: !p.Verified.IsZero()}
+		}
+	}
+	return nil
 }
 
 // StartNewSeries has the plan of a guest make a full backup: at once, but at most once a day, and otherwise at its next time.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
@@ -17,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/plain"
 )
 
 // capture is a copy of a running guest's disks in progress, for a backup, a snapshot or a clone.
@@ -60,7 +62,7 @@ func (c *capture) assignment(ctx context.Context) (pact.Assignment, error) {
 	if _, s, _ := c.process.Said(); a.Mode == pact.Solo && a.Primary == c.process.Party && s.Mode == string(pact.Solo) && s.Term == a.Term {
 		return a, nil
 	}
-	return a, c.d.unconfirmed(err)
+	return a, cmp.Or(context.Cause(ctx), c.d.unconfirmed(err))
 }
 
 func (d *Desk) unconfirmed(err error) error {
@@ -124,6 +126,8 @@ func (c *capture) confirm(ctx context.Context, epoch uint64) error {
 	}
 	if c.Epoch = epoch; c.freeze != nil && c.freeze.whole {
 		c.GuestState = hostinfo.WasFrozen
+	} else if c.freeze != nil && c.freeze.err != nil {
+		c.set.Warnings = []string{"the file systems were not frozen: " + plain.Short(c.freeze.err.Error(), MaxNote)}
 	}
 	about := keeper.Describe(c.d.p.Cluster, c.dated)
 	about.Capture = c.Capture
@@ -174,8 +178,8 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err != nil:
+	case err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
 		return err
 	}
-	return fmt.Errorf("the copy has broken off: %w", cmp.Or(why, io.ErrUnexpectedEOF))
+	return fmt.Errorf("the copy has broken off: %w", cmp.Or(why, err, io.ErrUnexpectedEOF))
 }

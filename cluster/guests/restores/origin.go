@@ -1,6 +1,7 @@
 package restores
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -269,7 +270,7 @@ func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened
 	began := time.Now().UTC()
 	a, err := d.p.Node.ReadGuest(ctx, guest) // it may have been started elsewhere while this host was cut off
 	if err != nil {
-		err = d.unconfirmed(err)
+		err = cmp.Or(context.Cause(ctx), d.unconfirmed(err))
 	} else if a.Runs() {
 		err = errStarted
 	}

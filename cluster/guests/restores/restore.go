@@ -59,6 +59,7 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 		err = staged.Seal()
 	}
 	if err != nil {
+		d.abandonUndo(j)
 		return errors.Join(unchanged(err), staged.Remove())
 	}
 	return d.finish(j, staged)
@@ -99,7 +100,9 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		return err
 	}
 	defer from.close()
-	if _, err := from.Fits(s); err != nil {
+	if _, err := from.Fits(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
+		return errDisksChanged // since the clone was planned
+	} else if err != nil {
 		return err
 	}
 	if j.Memory {
@@ -172,6 +175,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 		if !exists || !s.Wanted(a) {
 			why := errors.New("the guest was deleted or restored once more meanwhile")
 			if !v.Applied && s.Term == 0 {
+				d.abandonUndo(j)
 				why = unchanged(errors.New(v.Reason))
 			}
 			return errors.Join(why, s.Remove())

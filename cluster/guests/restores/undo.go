@@ -128,8 +128,13 @@ func (d *Desk) stageWithUndo(ctx context.Context, j *job, stage func() error) er
 	if staged.Store(true); err != nil {
 		j.stop(err)
 	}
-	if undo.Wait(); ctx.Err() != nil {
+	undo.Wait()
+	return err
+}
+
+// abandonUndo discards the undo point of a restore that has changed nothing.
+func (d *Desk) abandonUndo(j *job) {
+	if j.UndoHost != "" {
 		_, _ = d.askUndoHost(d.p.Tasks.Context(), j, discardUndo) // otherwise it expires
 	}
-	return err
 }

@@ -275,6 +275,9 @@ func TestDamage(t *testing.T) {
 				}
 			}
 			disk[0] = 77
+			if err := os.RemoveAll(filepath.Join(dir, verificationDir)); err != nil { // as if nobody had checked
+				t.Fatal(err)
+			}
 			if note := backup(t, dir, []string{"d"}, [][]byte{disk}); !strings.Contains(note, c.next) {
 				t.Errorf("of the next one is said: %s; want %q", note, c.next)
 			}

@@ -77,7 +77,7 @@ func TestFoldersCountWhatIsWhole(t *testing.T) {
 	if err := s.Verify(t.Context(), second); err == nil || !strings.Contains(err.Error(), "g-disk0.1.qcow2") {
 		t.Errorf("reading back finds %v", err)
 	}
-	s.has("g.0001.2036-01-01 1 true, g.0002.2026-12-24 2 true, g.0003.2026-12-25 0 false")
+	s.has("g.0001.2036-01-01 1 true, g.0002.2026-12-24 0 true, g.0003.2026-12-25 0 false")
 	s.ok(s.Dir.WriteFile(first+"/g-disk0.partial", nil, 0o600), s.Remove(first), s.Remove(second))
 	if left, err := os.ReadDir(s.path); err != nil || len(left) != 1 {
 		t.Errorf("left are %v, %v", left, err)

@@ -36,6 +36,8 @@ type Set struct {
 	Stored  func()
 	// Check is called before each message of the stream. An error aborts the backup. It may be nil.
 	Check func() error
+	// Warnings are added to the note of the complete backup.
+	Warnings []string
 	// Near is called when the moment of the backup is near (link.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
 	Near, Past func()
 	// Memory takes the guest's memory, where that was asked for.
@@ -306,7 +308,7 @@ func (s *Set) name() (string, error) {
 	if s.named = true; s.Stored != nil {
 		s.Stored()
 	}
-	return strings.Join(notes, "\n"), nil
+	return strings.Join(append(notes, s.Warnings...), "\n"), nil
 }
 
 // syncDir makes the names in a directory durable.

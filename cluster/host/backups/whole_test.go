@@ -88,10 +88,6 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 		}
 	}
 	fails("h", 0, "there is no backup")
-	if _, err := (Folders{Dir: root, Owner: Owner{Guest: "h"}}).Add(nil, "2026-12-21"); err != nil {
-		t.Fatal(err)
-	}
-	fails("h", 0, "The last of 1 is h.0001.2026-12-21")
 	fails("g", 7, "the last one 2")
 	if err := root.Remove("g-vars.2.qcow2"); err != nil {
 		t.Fatal(err)

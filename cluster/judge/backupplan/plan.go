@@ -126,13 +126,15 @@ func Read(a *pact.Assignment, plan, record board.Document) State {
 			s.Record = r
 		}
 	}
-	s.unchanged = s.Planned != nil && s.Planned.Stopped && s.Planned.Term == a.Term && !a.Runs()
 	if plan.Version != 0 {
 		if p, err := board.Read[Posted](plan); err == nil && p.Created == a.Created {
 			if s.times, err = p.check(); err == nil {
 				s.Plan = &p
 			}
 		}
+	}
+	if last := s.Planned; last != nil && s.Plan != nil && !s.NewSeries {
+		s.unchanged = !a.Runs() && last.Stopped && last.Term == a.Term && filepath.Dir(last.Directory) == s.Plan.Directory
 	}
 	return s
 }

@@ -97,22 +97,20 @@ func (p Point) Problem() string {
 
 // ParseTime parses the time of --at. One without a zone is in local, and must not be ambiguous there.
 func ParseTime(text string, local *time.Location) (time.Time, error) {
-	if t, err := time.Parse(time.RFC3339, text); err == nil && !t.IsZero() {
-		return t, nil
-	}
-	clock, utc := strings.CutSuffix(strings.TrimSpace(text), " UTC")
-	if utc {
-		local = time.UTC
-	}
+	text = strings.TrimSpace(text)
 	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		t, err := time.ParseInLocation(layout, clock, local)
-		if err != nil || t.IsZero() {
-			continue
+		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z0700", " Z07", " MST"} {
+			t, err := time.ParseInLocation(layout+zone, text, local)
+			switch {
+			case err != nil || t.IsZero():
+			case zone == " MST" && t.Location() != local && t.Location() != time.UTC: // it would be read as UTC
+				return time.Time{}, fmt.Errorf("the time zone of %q is not known here: give an offset like +01:00", text)
+			case zone == "" && (strings.HasPrefix(text, t.Add(-time.Hour).Format(layout)) || strings.HasPrefix(text, t.Add(time.Hour).Format(layout))):
+				return time.Time{}, fmt.Errorf("%q occurs twice because of daylight saving time: add an offset like +01:00", text)
+			default:
+				return t, nil
+			}
 		}
-		if t.Add(-time.Hour).Format(layout) == clock || t.Add(time.Hour).Format(layout) == clock {
-			return time.Time{}, fmt.Errorf("%q is skipped or repeated by daylight saving time: give it in UTC", text)
-		}
-		return t, nil
 	}
 	return time.Time{}, fmt.Errorf(`%.60q is not a time: write "2026-12-24 18:30", "2026-12-24 17:30:00 UTC" or RFC 3339`, text)
 }

@@ -58,11 +58,11 @@ func copying(g *console.Guest) bool {
 	return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done && !j.Final && j.Percent() >= 5 })
 }
 
-// nothingLeft waits until a host that is back has removed what it was writing.
+// nothingLeft waits until a host that is back has removed what it was writing. Complete undo points stay for a day.
 func (s *stage) nothingLeft(h *lab.Host) {
 	s.Helper()
 	s.eventually(h.Name+" has nothing left of it", func(ctx context.Context) error {
-		_, err := h.Exec(ctx, "sh", "-c", "cd "+lab.StateDir+" && ! find restores snapshots -type f 2>/dev/null | grep . >&2")
+		_, err := h.Exec(ctx, "sh", "-c", "cd "+lab.StateDir+" && ! find restores snapshots -type f ! -path '*/undo-*' 2>/dev/null | grep . >&2")
 		return err
 	})
 }

@@ -78,6 +78,8 @@ var shown = []struct {
 	{"receiver-collector", "/new-receiver/collector", night},
 	{"create", "/create", night},
 	{"join", "/join", night},
+	{"restore-points", "/guests/reports/restore-points", func() *invented.Site { return night().WithRestorePoints("reports") }},
+	{"order-restore", "/guests/reports/do/restore?point=3f9a1c07b2e4", func() *invented.Site { return night().WithRestorePoints("reports") }},
 	{"restore", "/restore", night},
 	{"import-command", "/import?name=ehr&what=machine&host=b&copy=a&file=/srv/it%27s+ehr.ova&from=VM+Network&to=lan&start=yes", night},
 	{"import-wrong", "/import?name=Ehr&what=machine&host=b&copy=b&file=ehr.ova", night},

@@ -2,9 +2,13 @@ package process
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 )
+
+// recentBackups limits link.Backup.Recent.
+const recentBackups = 4
 
 // backup is one under way. Its zero value is for none.
 type backup struct {
@@ -55,7 +59,7 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, er
 	p.backup.job = job
 	if p.status != nil { // whoever looks now is not told how the last one has ended
 		s := *p.status
-		s.Backup = &link.Backup{Path: dir}
+		s.Backup = &link.Backup{Path: dir, Recent: p.recentBackups}
 		p.status = &s
 	}
 	for i, m := range orders {
@@ -68,16 +72,21 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, er
 
 // backedUp takes what the process tells of its last backup, and returns what is to be told of it, as dumped does for a dump. p.mu is held.
 func (p *Process) backedUp(b *link.Backup) *link.Backup {
+	if b != nil {
+		b.Recent = p.recentBackups
+	}
 	now := p.backup
 	switch {
 	case now.path == "":
 		return b
 	case b == nil, b.Turn <= now.after:
-		return &link.Backup{Path: now.path}
+		return &link.Backup{Path: now.path, Recent: p.recentBackups}
 	case !b.Done:
 		return b
 	}
 	p.backup = backup{}
+	kept := p.recentBackups[max(0, len(p.recentBackups)-recentBackups+1):]
+	p.recentBackups = append(slices.Clone(kept), link.BackupOutcome{Path: b.Path, Error: b.Error, Note: b.Note})
 	now.job.finish(b.Error)
 	return b
 }

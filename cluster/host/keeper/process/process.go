@@ -68,6 +68,8 @@ type Process struct {
 
 	exited chan struct{}
 	Code   int // valid after exited
+
+	recentBackups []link.BackupOutcome // guarded by mu
 }
 
 // What happens to a process, for whoever has started or adopted it.

@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"github.com/pollux-ha/pollux/cluster/base/hostfile"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/link"
 )
@@ -23,7 +22,19 @@ func TestSeriesOfAProcess(t *testing.T) {
 		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &link.Hello{Follows: []string{link.OrderBackup}},
 	}
 	order := func() error {
-		_, err := p.BackupSeries(dir, []string{"g-disk0", "", "g-vars"}, backups.Description{}, hostfile.Targets{Dirs: []string{dir}})
+		names := []string{"g-disk0", "", "g-vars"}
+		_, conn, err := p.Stream(dir, names)
+		if err != nil {
+			return err
+		}
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return err
+		}
+		set, err := backups.Begin(root, names)
+		if err == nil {
+			go func() { _ = backups.Receive(set, conn) }() // the process hears the error
+		}
 		return err
 	}
 	if err := order(); !errors.Is(err, ErrNoSeries) {

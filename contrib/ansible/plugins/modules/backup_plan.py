@@ -9,6 +9,7 @@ options:
   directory: {description: Where the backups go on the host that makes them., type: str}
   schedule: {description: "Like C(daily 02:00), C(mon-fri 12:00,22:00) or C(every 6h).", type: str}
   zone: {description: "The schedule's time zone, like C(Europe/Berlin). In a new plan UTC.", type: str}
+  no_freeze: {description: Leave the file systems of the guest unfrozen., type: bool}
   keep: {description: How many of the newest backups can always be restored., type: int}
   full_every: {description: How many backups a series has. Its first one has the whole disks., type: int}
   check: {description: Read each backup back before it counts as good., type: bool}
@@ -25,7 +26,7 @@ from ..module_utils.task import run
 
 def work(task):
     p, route = task.params, ("guests", task.params["guest"], "backup-plan")
-    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check")}, when=p["schedule"]))
+    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check", "no_freeze")}, when=p["schedule"]))
     guest = task.api.guest(p["guest"])
     if not guest and (task.check_mode or p["state"] == "absent"):  # in check mode an earlier task may have made it
         task.result["changed"] = task.differs({}, wanted if p["state"] == "present" else {})
@@ -45,4 +46,5 @@ if __name__ == "__main__":
     run(work, dict(
         guest=dict(type="str", required=True), state=dict(type="str", choices=["present", "absent"], default="present"),
         directory=dict(type="str"), schedule=dict(type="str"), zone=dict(type="str"), keep=dict(type="int"), full_every=dict(type="int"), check=dict(type="bool"),
+        no_freeze=dict(type="bool"),
     ))

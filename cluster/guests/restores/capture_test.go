@@ -1,0 +1,52 @@
+package restores
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+func TestOnlyACopyThatStayedCurrentIsKept(t *testing.T) {
+	a, b := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+	from := pact.Assignment{Mode: pact.Protected, Term: 2, Tenure: 1, Primary: a, Replica: b}
+	for name, c := range map[string]struct {
+		to       pact.Assignment
+		onA, onB bool
+	}{
+		"no change":                 {from, true, true},
+		"the replica was dropped":   {pact.Assignment{Mode: pact.Solo, Term: 3, Tenure: 1, Primary: a}, true, false},
+		"dropped and filled again":  {pact.Assignment{Mode: pact.Protected, Term: 4, Tenure: 1, Primary: a, Replica: b}, true, false},
+		"the primary was replaced":  {pact.Assignment{Mode: pact.Solo, Term: 3, Tenure: 3, Primary: b}, false, false},
+		"replaced and primary anew": {pact.Assignment{Mode: pact.Solo, Term: 5, Tenure: 5, Primary: a}, false, false},
+	} {
+		if onA, onB := stayedCurrent(from, c.to, a), stayedCurrent(from, c.to, b); (onA == nil) != c.onA || (onB == nil) != c.onB {
+			t.Errorf("%s: %v, %v", name, onA, onB)
+		}
+	}
+}
+
+func TestACopyThatLacksPartOfTheDisksIsDiscarded(t *testing.T) {
+	with := func(disks ...pact.DiskSpec) pact.Assignment {
+		return pact.Assignment{Guest: "g", Spec: pact.Spec{Disks: disks}}
+	}
+	small, large := pact.DiskSpec{SizeBytes: 512}, pact.DiskSpec{SizeBytes: 1024}
+	set, err := beginSet(t.TempDir(), with(small))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer set.Close()
+	if err := errors.Join(set.Resize(0, 512), (&capture{set: set, began: with(small)}).checkDisks(with(small))); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string][2]pact.Assignment{
+		"grown":                   {with(small), with(large)},
+		"added":                   {with(small), with(small, small)},
+		"replaced":                {with(small), with(pact.DiskSpec{SizeBytes: 512, Since: 4})},
+		"grown as the copy began": {with(large), with(large)},
+	} {
+		if err := (&capture{set: set, began: c[0]}).checkDisks(c[1]); !errors.Is(err, errDisksChanged) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
