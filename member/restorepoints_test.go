@@ -88,7 +88,7 @@ func TestRestorePointsFollowTheGuest(t *testing.T) {
 	p.ok(nil, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	s := spec()
-	s.Disks[0].SizeBytes, s.Cmdline = 1<<20, "agent only"
+	s.Disks[0].SizeBytes, s.Cmdline = 1<<20, "with an agent"
 	w.make("g", s, protectedBy("a", "b"))
 	p.ok(api.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true, Host: "a"}))
 	w.sees("the backup is done", func(g *console.Guest) bool { return g.Backups != nil && g.Backups.Last != nil })

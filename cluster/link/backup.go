@@ -20,9 +20,6 @@ type Backup struct {
 	Turn int `json:"turn"`
 	// Note says what was written, where the files are a series: one line for each.
 	Note string `json:"note,omitempty"`
-	// Recent are the last backups that have ended, oldest first. The daemon adds them for clients that poll: the next
-	// backup or snapshot may begin before they have seen the end of theirs.
-	Recent []BackupOutcome `json:"recent,omitempty"`
 }
 
 // BackupOutcome is how a Backup has ended.
@@ -32,12 +29,12 @@ type BackupOutcome struct {
 	Note  string `json:"note,omitempty"`
 }
 
-// Into returns the state of the last backup into a directory; nil if none is known. b may be nil.
-func (b *Backup) Into(dir string) *Backup {
-	if b == nil || b.Path == dir {
-		return b
+// BackupInto returns the state of the last backup into a directory; nil if none is known.
+func (s *Status) BackupInto(dir string) *Backup {
+	if s.Backup == nil || s.Backup.Path == dir {
+		return s.Backup
 	}
-	for _, o := range slices.Backward(b.Recent) {
+	for _, o := range slices.Backward(s.RecentBackups) {
 		if o.Path == dir {
 			return &Backup{Path: dir, Done: true, Error: o.Error, Note: o.Note}
 		}

@@ -222,7 +222,10 @@ type Status struct {
 	Dump *Dump  `json:"dump,omitempty"` // the last one that was ordered; nil: none
 	// Backup is the last one that was ordered; nil: none.
 	Backup *Backup `json:"backup,omitempty"`
-	Export *Export `json:"export,omitempty"` // that is under way; nil: none
+	// RecentBackups are the last ones that have ended, oldest first. The daemon adds them for clients that poll: the
+	// next backup or snapshot may begin before they have seen the end of theirs.
+	RecentBackups []BackupOutcome `json:"recent_backups,omitempty"`
+	Export        *Export         `json:"export,omitempty"` // that is under way; nil: none
 
 	// Ahead is the copy of the disks that a primary makes ahead of its replica's move; nil: none. AheadFull says why one has found no room in this process.
 	Ahead     *Ahead `json:"ahead,omitempty"`

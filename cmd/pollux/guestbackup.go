@@ -111,7 +111,7 @@ func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.
 		if err == nil {
 			err = fmt.Errorf("%s tells of no process of the guest", host)
 			if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host && p.Status != nil }); i >= 0 {
-				b := g.Processes[i].Status.Backup.Into(dir)
+				b := g.Processes[i].Status.BackupInto(dir)
 				switch {
 				case b == nil:
 					return nil, fmt.Errorf("the guest's process on %s has ended before the backup was done: give the order again", host)

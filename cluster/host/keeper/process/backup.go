@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 )
 
-// recentBackups limits link.Backup.Recent.
+// recentBackups limits link.Status.RecentBackups.
 const recentBackups = 4
 
 // backup is one under way. Its zero value is for none.
@@ -59,7 +59,7 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, er
 	p.backup.job = job
 	if p.status != nil { // whoever looks now is not told how the last one has ended
 		s := *p.status
-		s.Backup = &link.Backup{Path: dir, Recent: p.recentBackups}
+		s.Backup = &link.Backup{Path: dir}
 		p.status = &s
 	}
 	for i, m := range orders {
@@ -72,15 +72,12 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, er
 
 // backedUp takes what the process tells of its last backup, and returns what is to be told of it, as dumped does for a dump. p.mu is held.
 func (p *Process) backedUp(b *link.Backup) *link.Backup {
-	if b != nil {
-		b.Recent = p.recentBackups
-	}
 	now := p.backup
 	switch {
 	case now.path == "":
 		return b
 	case b == nil, b.Turn <= now.after:
-		return &link.Backup{Path: now.path, Recent: p.recentBackups}
+		return &link.Backup{Path: now.path}
 	case !b.Done:
 		return b
 	}

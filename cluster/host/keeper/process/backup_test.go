@@ -49,7 +49,8 @@ func oneBackupAtATime(t *testing.T) {
 		p.backedUp(&link.Backup{Path: dir, Turn: 1})
 		p.backedUp(&link.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
 	})
-	if b := p.backedUp(&link.Backup{Path: "/other", Done: true, Turn: 2}).Into(dir); b == nil || b.Error != "no room" {
+	later := link.Status{Backup: &link.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}
+	if b := later.BackupInto(dir); b == nil || b.Error != "no room" {
 		t.Errorf("after the next backup, its outcome is %+v", b)
 	}
 	failsWith(backupCutOff, func() { p.dropOrders(p.orders[2:]) }) // the process does not read

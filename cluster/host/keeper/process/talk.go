@@ -83,6 +83,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 			p.status = m.Status
 			m.Status.Dump = p.dumped(m.Status.Dump)
 			m.Status.Backup = p.backedUp(m.Status.Backup)
+			m.Status.RecentBackups = p.recentBackups
 			p.protected = p.protected || m.Status.Mode == string(pact.Protected)
 			p.mu.Unlock()
 			p.events(Said{p})
