@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -13,9 +14,11 @@ func (s *Server) drill(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var d console.DrillNamed
-	if name, control := r.PathValue("name"), s.d.Guests().Control; q.DryRun {
-		d.Host, err = control.CheckDrill(name, q.Drill)
-	} else {
+	name, control := r.PathValue("name"), s.d.Guests().Control
+	if d.Host, err = control.CheckDrill(name, q.Drill); err != nil {
+		return nil, err
+	}
+	if _, err = s.admitOperation(r, overlap.Drill, d.Host); err == nil && !q.DryRun {
 		d.Host, d.ID, err = control.Drill(r.Context(), name, q.Drill, q.Operator)
 	}
 	return d, err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -22,6 +23,9 @@ func (s *Server) export(r *http.Request) (any, error) {
 	limits, err := exports.Limits(q.RoomBytes, q.TimeoutSeconds)
 	if err != nil {
 		return nil, console.Errorf(console.CodeInvalid, "%v", err)
+	}
+	if _, err := s.admitOperation(r, overlap.Export, s.d.Name()); err != nil {
+		return nil, err
 	}
 	x, err := s.d.Guests().Exports.Begin(r.Context(), r.PathValue("name"), limits, q.Operator)
 	if err != nil {

@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -15,7 +16,16 @@ func (s *Server) setHardware(r *http.Request) (any, error) {
 	if h.IsZero() {
 		return nil, console.Errorf(console.CodeInvalid, "nothing is to be changed: give memory_bytes, cpus, disk_bytes, cards, add_disks or another one of the change's fields")
 	}
-	var warnings []string
+	a, err := s.d.Node().Find(name)
+	if err != nil {
+		return nil, err
+	}
+	var overlaps, warnings []string
+	if change, matters := overlap.ForHardware(a, h); matters {
+		if overlaps, err = s.admitOperation(r, change.Operation, ""); err != nil {
+			return nil, err
+		}
+	}
 	register := s.d.Guests().Register
 	if q.DryRun {
 		_, warnings, err = register.CheckHardware(r.Context(), name, h)
@@ -25,5 +35,5 @@ func (s *Server) setHardware(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.warned(r.Context(), name, warnings)
+	return s.warned(r.Context(), name, append(warnings, overlaps...))
 }

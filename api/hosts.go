@@ -18,11 +18,15 @@ func (s *Server) setHosts(r *http.Request) (any, error) {
 		return nil, console.Errorf(console.CodeInvalid, "%v", err)
 	}
 	name := r.PathValue("name")
+	warnings, err := s.d.Guests().Places.Admit(r.Context(), name, q.Hosts)
+	if err != nil {
+		return nil, err
+	}
 	if q.DryRun {
 		if _, err := s.d.Guests().Places.Check(r.Context(), name, q.Hosts); err != nil {
 			return nil, err
 		}
-		return s.one(r.Context(), name)
+		return s.warned(r.Context(), name, warnings)
 	}
 	if a, exists := s.d.Node().Guest(name); exists && s.d.Placer().Rule(&a) != nil { // who names its hosts takes it out of the pool
 		if _, err := s.d.Guests().Places.Check(r.Context(), name, q.Hosts); err != nil {
@@ -45,7 +49,7 @@ func (s *Server) setHosts(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	return s.one(r.Context(), name)
+	return s.warned(r.Context(), name, warnings)
 }
 
 func (s *Server) replaceMember(r *http.Request) (any, error) {

@@ -5,6 +5,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,6 +29,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/operators/signon"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -366,10 +368,12 @@ func (s *Server) start(r *http.Request) (any, error) {
 	if err := s.d.Guests().Control.CheckStart(name, o); err != nil {
 		return nil, err
 	}
-	if err := s.d.Guests().Restores.CheckIdle(r.Context(), name); err != nil {
+	a, exists := s.d.Node().Guest(name)
+	warnings, err := s.admitOperation(r, overlap.Start, cmp.Or(o.Host, s.d.Guests().Control.Starter(a)))
+	if err != nil {
 		return nil, err
 	}
-	if a, exists := s.d.Node().Guest(name); exists && q.AcceptLoss == "" {
+	if exists && q.AcceptLoss == "" {
 		if err := s.d.Guests().Hosts.CheckFirmware(r.Context(), a); err != nil {
 			return nil, err
 		}
@@ -377,7 +381,7 @@ func (s *Server) start(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	warnings := s.reserveAfter(r, name)
+	warnings = append(warnings, s.reserveAfter(r, name)...)
 	if q.DryRun {
 		return s.warned(r.Context(), name, append(s.hindered(r.Context(), name, o.Host), warnings...))
 	}
@@ -409,11 +413,15 @@ func (s *Server) stop(r *http.Request) (any, error) {
 	}
 	name := r.PathValue("name")
 	a, err := s.d.Node().Find(name)
-	if err != nil || q.DryRun {
-		if err != nil {
-			return nil, err
-		}
-		return s.one(r.Context(), name)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.admitOperation(r, overlap.Stop, "")
+	if err != nil {
+		return nil, err
+	}
+	if q.DryRun {
+		return s.warned(r.Context(), name, warnings)
 	}
 	after := seconds(q.TimeoutSeconds)
 	if err := s.d.Guests().Control.Stop(r.Context(), name, q.Force, after, q.Operator); err != nil {
@@ -430,7 +438,7 @@ func (s *Server) stop(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.one(r.Context(), name)
+	return s.warned(r.Context(), name, warnings)
 }
 
 func (s *Server) delete(r *http.Request) (any, error) {
@@ -444,6 +452,9 @@ func (s *Server) delete(r *http.Request) (any, error) {
 		return nil, err
 	}
 	was := s.planned(a)
+	if was.Warnings, err = s.admitOperation(r, overlap.Delete, ""); err != nil {
+		return nil, err
+	}
 	if q.DryRun {
 		return was, nil
 	}
@@ -484,8 +495,12 @@ func (s *Server) switchover(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnings, err := s.admitOperation(r, overlap.Switchover, "")
+	if err != nil {
+		return nil, err
+	}
 	if q.DryRun {
-		return s.one(r.Context(), name)
+		return s.warned(r.Context(), name, warnings)
 	}
 	if err := s.d.Guests().Control.Switchover(r.Context(), name, q.Operator, q.Drill); err != nil {
 		return nil, err
@@ -494,7 +509,7 @@ func (s *Server) switchover(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.one(r.Context(), name)
+	return s.warned(r.Context(), name, warnings)
 }
 
 func (s *Server) protect(r *http.Request) (any, error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -31,9 +32,12 @@ func (s *Server) suspend(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var warnings []string
+	warnings, err := s.admitOperation(r, overlap.Suspend, "")
+	if err != nil {
+		return nil, err
+	}
 	if before.Mode == pact.Solo && len(before.Spec.Hosts) > 1 {
-		warnings = []string{"the guest has no replica: only " + before.Primary.Host + " saves its memory, and can resume it"}
+		warnings = append(warnings, "the guest has no replica: only "+before.Primary.Host+" saves its memory, and can resume it")
 	}
 	if !q.DryRun {
 		if err := s.d.Guests().Control.Suspend(ctx, name, q.Operator); err != nil {
@@ -86,8 +90,12 @@ func (s *Server) resume(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnings, err := s.admitOperation(r, overlap.Start, cmp.Or(q.Host, s.d.Guests().Control.Starter(before)))
+	if err != nil {
+		return nil, err
+	}
 	if q.DryRun {
-		return s.warned(ctx, name, s.hindered(ctx, name, q.Host))
+		return s.warned(ctx, name, append(s.hindered(ctx, name, q.Host), warnings...))
 	}
 	if err := s.d.Guests().Control.Resume(ctx, name, q.Host, q.Operator); err != nil {
 		return nil, err

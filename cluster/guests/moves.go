@@ -179,6 +179,9 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 	if m.GivenUp == "" && a.Runs() {
 		f, taker, trouble = s.facts(ctx, a, m)
 	}
+	if f.Busy {
+		h.at = time.Now() // waiting for a backup is not being stuck
+	}
 	late := h.stuck(time.Now(), d.Version, f.Copy) > s.patience
 	if late {
 		f.Stuck = fmt.Sprintf("it has got nowhere for %v: %s", s.patience, trouble)
@@ -262,6 +265,7 @@ func (s *Places) facts(ctx context.Context, a pact.Assignment, m Move) (f move.F
 	}
 	if f.Copy != nil && f.Copy.To == f.Taker {
 		trouble = cmp.Or(f.Copy.Error, trouble)
+		f.Busy = f.Copy.Ready && s.p.replicaBusy(ctx, a, m.From)
 	}
 	return f, taker, trouble
 }

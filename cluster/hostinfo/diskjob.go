@@ -35,6 +35,12 @@ type DiskJob struct {
 	Index uint64 `json:"index,omitempty"`
 }
 
+// Steps of a DiskJob that other members act on. Released versions report the same texts.
+const (
+	StepCopyMemory = "copies the memory"
+	StepWriteDisks = "writes the disks"
+)
+
 // Percent is how far its step is.
 func (j DiskJob) Percent() int { return int(100 * float64(j.Bytes) / float64(max(j.OfBytes, 1))) }
 

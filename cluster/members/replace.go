@@ -197,6 +197,9 @@ func (m *Members) uncopied(ctx context.Context, guest string) string {
 }
 
 func (m *Members) carryOut(ctx context.Context, move Move, old, operator string) error {
+	if _, err := m.p.Places.Admit(ctx, move.Guest, move.Hosts); err != nil {
+		return err
+	}
 	if move.switchover {
 		if err := m.p.Control.Switchover(ctx, move.Guest, operator, ""); err != nil {
 			return err

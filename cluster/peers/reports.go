@@ -127,6 +127,14 @@ func (r *Reports) Around(ctx context.Context, a pact.Assignment, timeout time.Du
 	return r.each(ctx, slices.Compact(members), func(string) Question { return Question{Part: true, Guests: []string{a.Guest}} }, timeout)
 }
 
+// Poll is About for some members and a caller in a hurry. A member that misses the timeout is left out, but is not recorded as silent.
+func (r *Reports) Poll(ctx context.Context, members []string, guest string, timeout time.Duration) map[string]HostInfo {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(timeout, cancel).Stop()
+	return r.each(ctx, members, func(string) Question { return Question{Part: true, Guests: []string{guest}} }, AnswerTime)
+}
+
 func (r *Reports) members() (names []string) {
 	for _, m := range r.client.node.Members() {
 		names = append(names, m.Name)

@@ -62,6 +62,7 @@ type Facts struct {
 	Copy        *link.Ahead // what the primary says; nil: it copies nothing
 	Stuck       string      // what has kept the move from getting anywhere for too long; "": nothing has
 	Others      bool        // another guest has to be protected first
+	Busy        bool        // a backup or a similar operation is reading the old replica
 }
 
 // Step is what is done about a move now.
@@ -109,6 +110,8 @@ func Next(a pact.Assignment, m Move, f Facts) (step Step, why string) {
 		return Wait, ""
 	case !f.Old && (f.Copy == nil || f.Copy.To != f.Taker):
 		return Copy, ""
+	case f.Busy && !f.Maintenance: // a host in maintenance may be switched off at any moment
+		return Wait, ""
 	case (f.Old || f.Copy.Ready) && !f.Others:
 		return Finish, ""
 	}
@@ -142,7 +145,7 @@ func (s Status) Text() string {
 	case c == nil || c.Of == 0:
 		return text + "it waits for " + s.To
 	case c.Ready:
-		return text + fmt.Sprintf("the disks are there, %d MiB sent", c.Sent>>20)
+		return text + fmt.Sprintf("the disks are there, %d MiB sent; it ends once no backup or other task reads the old replica", c.Sent>>20)
 	case c.Round > 1:
 		return text + fmt.Sprintf("what was written meanwhile is copied (round %d), %d MiB sent", c.Round, c.Sent>>20)
 	default:

@@ -40,6 +40,8 @@ func TestNext(t *testing.T) {
 		why    string
 	}{
 		"the copy is ready":                 {func(*state) {}, Finish, ""},
+		"a backup reads the old replica":    {func(s *state) { s.Busy = true }, Wait, ""},
+		"maintenance does not wait for it":  {func(s *state) { s.maintenance(); s.Busy = true }, Finish, ""},
 		"it is not":                         {func(s *state) { s.Copy.Ready = false }, Wait, ""},
 		"it has not begun":                  {func(s *state) { s.Copy = nil }, Copy, ""},
 		"it was ready in another process":   {func(s *state) { s.Taker.Incarnation++ }, Copy, ""},

@@ -1,0 +1,89 @@
+package guests
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/move"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+)
+
+const (
+	// admitTimeout limits the wait for a host that has failed and is not yet known to be down. warnTimeout applies instead if the answer can only
+	// add a warning.
+	admitTimeout = time.Second
+	warnTimeout  = 250 * time.Millisecond
+	// exportLag is how long a data plane may still report an export whose reader has exited.
+	exportLag = time.Second
+)
+
+// Admit checks a request against the operations running on a guest, which need not exist yet. It changes nothing. Operations on unreachable hosts
+// are ignored.
+func (c *Control) Admit(ctx context.Context, guest string, q overlap.Request) (warnings []string, err error) {
+	a, _ := c.p.Node.Guest(guest)
+	a.Guest = guest
+	hosts, timeout := a.Spec.Hosts, warnTimeout
+	if !a.Runs() || a.IsGone(a.Primary) || a.Desired == pact.DesiredStopped { // a restore can run on any host
+		hosts = NewRegister(c.p).hosts()
+	}
+	if q.Operation.Refusable() {
+		timeout = admitTimeout
+	}
+	warnings, err = q.Admit(c.p.operations(ctx, a, hosts, timeout))
+	if err != nil && q.Operation == overlap.Export && throttle.Sleep(ctx, exportLag) {
+		warnings, err = q.Admit(c.p.operations(ctx, a, hosts, timeout))
+	}
+	if err != nil {
+		return nil, refuse(err)
+	}
+	return warnings, nil
+}
+
+// Admit is Control.Admit for a change of hosts. Repeating a request that is done or in progress conflicts with nothing.
+func (s *Places) Admit(ctx context.Context, guest string, hosts []string) (warnings []string, err error) {
+	a, err := s.p.Node.Find(guest)
+	current := a.Spec.Hosts
+	if m, moving := s.Moving(guest); moving {
+		current = m.Hosts
+	}
+	if err != nil || slices.Equal(hosts, current) {
+		return nil, err
+	}
+	return NewControl(s.p).Admit(ctx, guest, overlap.ForHosts(a, hosts))
+}
+
+// operations lists a guest's replica move, and what is running for it on those of hosts that answer in time.
+func (p *Parts) operations(ctx context.Context, a pact.Assignment, hosts []string, timeout time.Duration) (all []overlap.Running) {
+	reports := p.Reports.Poll(ctx, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !p.tells(h) }), a.Guest, timeout)
+	claim := backupplan.Read(&a, p.Node.Document(backupplan.PlanKind, a.Guest), p.Node.Document(backupplan.RecordKind, a.Guest)).Claim
+	drill := drills.Status(p.Node, &a).Running()
+	for _, host := range slices.Sorted(maps.Keys(reports)) {
+		f := overlap.Facts{
+			Guest: a.Guest, Host: host, GuestRuns: a.Runs(), Jobs: reports[host].DiskJobs,
+			Planned: claim != nil && claim.Host == host, Drill: drill != nil && drill.Host == host,
+		}
+		for _, o := range reports[host].Processes {
+			if o.Guest == a.Guest && o.Status != nil && (o.Party == a.Primary || o.Party == a.Replica) {
+				f.Status = *o.Status
+			}
+		}
+		all = append(all, f.Running()...)
+	}
+	if m, ok := move.Of(p.Node.Document(move.Kind, a.Guest), &a); ok && m.GivenUp == "" {
+		all = append(all, overlap.Running{Operation: overlap.Move, Guest: a.Guest, Host: m.To})
+	}
+	return all
+}
+
+// replicaBusy reports whether a move has to wait before it releases the replica on a host.
+func (p *Parts) replicaBusy(ctx context.Context, a pact.Assignment, host string) bool {
+	q := overlap.Request{Operation: overlap.Move, Host: host}
+	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.AnswerTime), func(r overlap.Running) bool { return q.During(r) == overlap.Waits })
+}
