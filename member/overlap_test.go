@@ -1,0 +1,94 @@
+package member
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// Requests and their dry runs are answered as the overlap table says, and the running operation survives unless the table says otherwise.
+func TestOverlappingOperations(t *testing.T) {
+	t.Parallel()
+	p := newPlanned(t)
+	ctx, c := t.Context(), p.w.client
+	var running overlap.Running
+	var refusal string
+	check := func(o overlap.Operation, host string, request func(dryRun bool) (any, error)) {
+		t.Helper()
+		want := overlap.Request{Operation: o, Host: host}.During(running)
+		if want == overlap.Aborts { // the warning is omitted if the host answers late
+			p.w.eventually("the dry run warns", func() bool {
+				answer, err := request(true)
+				g, ok := answer.(*console.Guest)
+				return err == nil && ok && strings.Contains(strings.Join(g.Warnings, "\n"), "aborts "+running.String())
+			})
+		}
+		for _, dryRun := range []bool{true, false} {
+			answer, err := request(dryRun)
+			if want == overlap.Refused {
+				says(t, string(o), err, console.CodeRefused, refusal)
+			} else if job, ok := answer.(*console.DiskJobBegun); ok && !dryRun {
+				p.w.does(job, err)
+			} else {
+				p.ok(nil, err)
+			}
+		}
+	}
+	snapshot := func(name, host string) {
+		t.Helper()
+		check(overlap.Snapshot, host, func(dry bool) (any, error) {
+			return c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: name, Host: host, DryRun: dry})
+		})
+	}
+	hardware := func(o overlap.Operation, h pact.Hardware) {
+		t.Helper()
+		check(o, "", func(dry bool) (any, error) {
+			return c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: h, DryRun: dry})
+		})
+	}
+	p.ok(c.RemoveBackupPlan(ctx, "g", console.BackupOrder{}))
+	p.ok(c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{DiskBytes: []uint64{1 << 20}}})) // the size of a fake's copies
+	dir := filepath.Join(p.dir, "manual")
+	p.ok(nil, os.Mkdir(dir, 0o700))
+	backup := func(dry bool) (any, error) {
+		return c.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true, DryRun: dry})
+	}
+
+	p.hold("b", true)
+	p.ok(backup(false))
+	p.copies("b")
+	running = overlap.Running{Operation: overlap.Backup, Host: "b"}
+	refusal = "a backup of g is under way on b: wait for it, or cancel it with `pollux backup stop g`"
+	check(overlap.Backup, "b", backup)
+	check(overlap.Clone, "b", func(dry bool) (any, error) { return c.Clone(ctx, "g", console.RestoreRequest{As: "x", DryRun: dry}) })
+	snapshot("s", "b")
+	snapshot("s", "a")
+	p.copies("b")
+	check(overlap.Stop, "", func(dry bool) (any, error) { return c.Stop(ctx, "g", console.StopRequest{DryRun: dry}) })
+	p.w.sees("the backup is aborted", func(g *console.Guest) bool { return g.State == "stopped" && g.Backups == nil })
+
+	obstacle := filepath.Join(disks.Journal(p.a.cfg.GuestDir("g")), "obstacle")
+	p.ok(nil, os.MkdirAll(obstacle, 0o700))
+	revert := console.RestoreRequest{Snapshot: "s", Confirm: "g"}
+	begun, err := c.Revert(ctx, "g", revert)
+	p.ok(nil, err)
+	p.w.job(begun.ID, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
+	running, refusal = overlap.Running{Operation: overlap.Restore, Host: "a", Offline: true}, "a revert of g is under way on a"
+	check(overlap.Start, "a", func(dry bool) (any, error) { return c.Start(ctx, "g", console.StartRequest{DryRun: dry}) })
+	check(overlap.Restore, "a", func(dry bool) (any, error) { revert.DryRun = dry; return c.Revert(ctx, "g", revert) })
+	check(overlap.Move, "", func(dry bool) (any, error) {
+		return c.SetHosts(ctx, "g", console.SetHostsRequest{Hosts: []string{"a"}, DryRun: dry})
+	})
+	snapshot("t", "a")
+	hardware(overlap.DiskChange, pact.Hardware{DiskBytes: []uint64{2 << 20}})
+	hardware(overlap.HardwareChange, pact.Hardware{MemoryBytes: 2 * spec().MemoryBytes})
+	p.ok(nil, os.Remove(obstacle))
+	p.w.does(begun, nil)
+	p.a.diskHolds("g", "disk 0 of a")
+}
