@@ -15,6 +15,7 @@ const (
 
 	BackupOverdue   = "backup-overdue"   // a guest with a plan has no good backup of its last time
 	BackupFailed    = "backup-failed"    // attempts keep failing
+	BackupHost      = "backup-host"      // the host that the plan is pinned to has no copy of the guest
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
 
 	RestorePointDamaged = "restore-point-damaged" // a backup, snapshot or site copy has failed verification
@@ -112,6 +113,7 @@ var kinds = map[string]kind{
 
 	BackupOverdue:   {Careful, "a-backup-is-overdue-or-fails"},
 	BackupFailed:    {Careful, "a-backup-is-overdue-or-fails"},
+	BackupHost:      {Careful, "a-backup-plans-host-has-no-copy"},
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
 
 	RestorePointDamaged: {Careful, "a-restore-point-is-damaged"},

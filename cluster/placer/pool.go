@@ -157,6 +157,9 @@ func (v *survey) guest(p *picture.Guest) placement.Guest {
 			break
 		}
 	}
+	if b := p.Backups; b != nil && b.Plan != nil {
+		g.Pinned = g.Pinned.With(v.position(b.Plan.Host))
+	}
 	g.State = state(p, &g)
 	failed := v.refused[a.Guest]
 	for _, name := range a.Spec.Hosts {

@@ -188,10 +188,10 @@ func (l *ledger) best(e *entry, enough func(host int) bool) int {
 		if l.hindrance(e, h) != nothing || enough != nil && !enough(h) {
 			continue
 		}
-		// What weighs most comes first: a network, the rooms, the guests to be apart from, disks that are there already, memory that is left.
+		// What weighs most comes first: a network, the rooms, the backup plan, the guests to be apart from, disks that are there already, memory that is left.
 		_, copies := l.beside(e, h)
 		a := &l.hosts[h]
-		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | int64(copies)<<44 | one(e.needs(h) == e.Disk)<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
+		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | one(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | one(e.needs(h) == e.Disk)<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
 		if best == None || rank < least {
 			best, least = h, rank
 		}

@@ -167,13 +167,17 @@ func (l *ledger) moveByRule(stirred bool) (Step, bool) {
 		}
 		at, to, why := &l.hosts[e.replica], None, ""
 		well := func(h int) bool { return !e.Poor.Has(h) }
+		pinned := l.pinnedTarget(e)
 		switch here, _ := l.beside(e, e.primary); {
 		case at.Leave:
 			to, why = l.best(e, well), at.Shut
 		case e.excludes(e.replica):
 			to, why = l.best(e, well), at.Name+" is outside its rule"
 		case stirred || e.Rests:
-		case at.over():
+		case pinned != None:
+			to, why = pinned, "its backup plan is pinned to "+l.hosts[pinned].Name
+		case e.Pinned.Has(e.replica) && !l.oneRoom(e, e.replica):
+		case at.over() && !e.Pinned.Has(e.replica):
 			to, why = l.best(e, well), "the guests of "+at.Name+" may take more memory than it has"
 		case l.oneRoom(e, e.replica):
 			to, why = l.best(e, func(h int) bool { return well(h) && !l.oneRoom(e, h) }), "its copies are not in two rooms"
@@ -187,6 +191,15 @@ func (l *ledger) moveByRule(stirred bool) (Step, bool) {
 		}
 	}
 	return Step{}, false
+}
+
+// pinnedTarget is the host of the guest's backup plan if the replica should move there, and otherwise None. Separate rooms take precedence.
+func (l *ledger) pinnedTarget(e *entry) int {
+	h := slices.Index(e.Pinned, true)
+	if h < 0 || l.hindrance(e, h) != nothing || e.Poor.Has(h) || l.oneRoom(e, h) && !l.oneRoom(e, e.replica) {
+		return None
+	}
+	return h
 }
 
 // evenRoles finds the switchover that does most for an even load of the hosts' processors. The host that gets the guest is left with a tenth less than
@@ -228,7 +241,7 @@ func (l *ledger) evenMemory() (Step, bool) {
 	}
 	var moves []int
 	for i := range l.guests {
-		if e := &l.guests[i]; l.settled(e) && !e.Rests && l.hosts[e.replica].fullness(0) >= max(halfFull, 2*least+1) {
+		if e := &l.guests[i]; l.settled(e) && !e.Rests && !e.Pinned.Has(e.replica) && l.hosts[e.replica].fullness(0) >= max(halfFull, 2*least+1) {
 			moves = append(moves, i)
 		}
 	}

@@ -62,6 +62,19 @@ func TestNext(t *testing.T) {
 		"but for a replacement": {"ab8", func(p *Pool, _ []*Rule) {
 			p.Replacing, p.Hosts[1].Shut, p.Hosts[1].Leave = true, "b is in maintenance", true
 		}, ""},
+		"a replica returns to the backup host": {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned = Set{3: true} }, "g0 has its copy moved from b to d: its backup plan is pinned to d"},
+		"not during its maintenance":           {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned, p.Hosts[3].Shut = Set{3: true}, "d is in maintenance" }, ""},
+		"not into the primary's room": {"ab8", func(p *Pool, r []*Rule) {
+			p.Guests[0].Pinned, r[0].Rooms = Set{3: true}, 2
+			p.Hosts[0].Room, p.Hosts[1].Room, p.Hosts[3].Room = "north", "south", "north"
+		}, ""},
+		"a new replica prefers the backup host": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Pinned = Set{3: true} }, "g0 gets a copy on d: it has no copy, and b is lost"},
+		"balancing leaves a replica on the backup host": {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) {
+			p.Guests[0].Pinned, p.Guests[2].Rests, p.Guests[3].Stays = Set{1: true}, true, true
+		}, "g3 has its copy moved from b to d: b has more than twice as much of its memory taken as d"},
+		"a stopped guest keeps its hosts, as a restore needs": {"ab8", func(p *Pool, _ []*Rule) {
+			p.Guests[0].State, p.Guests[0].Pinned, p.Hosts[1].Shut, p.Hosts[1].Leave = Stopped, Set{3: true}, "b is in maintenance", true
+		}, ""},
 		"a move is called off": {"ab8 cd8", func(p *Pool, _ []*Rule) { p.Guests[0].Coming, p.Guests[1].State = 2, Spoilt }, "g0 keeps its copy on b: guest g1 lacks a copy"},
 	} {
 		p, rules := sketch([]int64{40, 40, 40, 40}, strings.Fields(c.guests)...)

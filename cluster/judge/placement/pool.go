@@ -72,6 +72,7 @@ type Guest struct {
 
 	Barred Set // hosts that can't hold a copy
 	Poor   Set // hosts on which it would have no network
+	Pinned Set // the host that its backup plan is pinned to
 	// Stays says that it may not be switched over now, Rests that it has changed hosts or roles lately.
 	Stays, Rests bool
 

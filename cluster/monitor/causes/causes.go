@@ -48,6 +48,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 		all = append(all, alone(&g.Assignment)...)
 		all = append(all, unfit(g)...)
 		all = append(all, disks(g)...)
+		all = append(all, backupHost(g)...)
 		all = append(all, backups(g)...)
 		all = append(all, missedSnapshot(g)...)
 		all = append(all, behaviour(g)...)
