@@ -22,6 +22,9 @@ func (s *Server) setHosts(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if a, exists := s.d.Node().Guest(name); exists {
+		warnings = append(warnings, s.d.Members().PlanWarnings(r.Context(), a, q.Hosts)...)
+	}
 	if q.DryRun {
 		if _, err := s.d.Guests().Places.Check(r.Context(), name, q.Hosts); err != nil {
 			return nil, err
@@ -61,8 +64,12 @@ func (s *Server) replaceMember(r *http.Request) (any, error) {
 	out := console.Replacement{Old: name, New: q.By}
 	moves, err := s.d.Members().CheckReplace(r.Context(), name, q.By)
 	out.Guests = guestMoves(moves)
-	if err != nil || q.DryRun {
-		return out, err
+	if err != nil {
+		return nil, err
+	}
+	out.LostWithIt, out.Warnings = s.d.Members().LostPoints(r.Context(), name), s.d.Members().ReplaceWarnings(r.Context(), name, q.By, moves)
+	if q.DryRun {
+		return out, nil
 	}
 	if q.Confirm != name {
 		return nil, console.Errorf(console.CodeNeedsConfirmation, "to replace a member has to be confirmed with its name")
@@ -91,8 +98,9 @@ func (s *Server) removeMember(r *http.Request) (any, error) {
 	was := console.Member{Name: m.Name, Role: string(m.Role), Address: m.ClusterAddress, Version: m.Version, RaftID: m.RaftID, State: string(s.d.Gossip().State(name))}
 	if q.Revoke {
 		was.LostWithIt, err = s.d.Members().CheckRevoke(r.Context(), name)
-	} else {
-		err = s.d.Members().CheckRemove(r.Context(), name)
+		was.Warnings = s.d.Members().PinnedPlanWarnings(name)
+	} else if err = s.d.Members().CheckRemove(r.Context(), name); err == nil {
+		was.LostWithIt, was.Warnings = s.d.Members().LostPoints(r.Context(), name), s.d.Members().PlanWarningsWithout(r.Context(), name)
 	}
 	if err != nil {
 		return nil, err

@@ -46,7 +46,9 @@ func (s *Server) maintain(r *http.Request) (any, error) {
 		return out, members.CheckEndMaintenance(name)
 	case !q.On:
 		return out, members.EndMaintenance(r.Context(), name, q.Operator)
-	case q.DryRun:
+	}
+	out.Warnings = members.PlanWarningsWithout(r.Context(), name)
+	if q.DryRun {
 		out.Guests, err = members.CheckMaintenance(r.Context(), name)
 		return out, err
 	}

@@ -51,7 +51,7 @@ var seen = map[string]string{
 		console.HostLoad: Name
 		console.Maintenance: By Note
 		maintenanceplan.Window: By Note Problem
-		console.Member: Address LostWithIt Name RaftID Role State Version
+		console.Member: Address LostWithIt Name RaftID Role State Version Warnings
 		console.MemberCertificate: Name
 		console.OldCopy: Host Path
 		console.Receiver: By EngineID Warnings

@@ -45,6 +45,10 @@ type Replacement struct {
 	// Removed says that the old host is no member any more, and Problem why it still is one.
 	Removed bool   `json:"removed"`
 	Problem string `json:"problem,omitempty"`
+	// LostWithIt are the restore points that only the old host stores.
+	LostWithIt []string `json:"lost_with_it,omitempty"`
+	// Warnings name the backup plans that are re-pinned or stop, and the running operations that are affected.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // GuestMove is what becomes of one guest whose host is replaced.

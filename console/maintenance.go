@@ -29,6 +29,8 @@ type HostMaintenance struct {
 	Until time.Time `json:"until,omitzero"`
 	// Guests are those that have something on the host, and what becomes of each.
 	Guests []GuestFate `json:"guests"`
+	// Warnings name the backup plans that stop meanwhile.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // GuestFate is what becomes of a guest whose host is in maintenance.

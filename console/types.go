@@ -143,8 +143,10 @@ type Member struct {
 	State   string `json:"state"` // "alive", "gone" or "left", as gossip has it; "unknown" when it was never seen
 	Version string `json:"version,omitempty"`
 	RaftID  string `json:"raft_id"`
-	// LostWithIt, in the answer to a revocation, is what nobody else has of guests.
+	// LostWithIt, in the answer to a removal or a revocation, is what nobody else has of guests.
 	LostWithIt []string `json:"lost_with_it,omitempty"`
+	// Warnings, in the same answers, name the backup plans that stop.
+	Warnings []string `json:"warnings,omitempty"`
 	// CPU is what it can give to guests; missing for a witness.
 	CPU *CPU `json:"cpu,omitempty"`
 	// FileSystems are those that the product uses there; missing where it does not answer.

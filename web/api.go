@@ -77,6 +77,11 @@ type guest struct {
 	Detail  string   `json:"detail"`
 	Tags    []string `json:"tags"`
 	Reasons []reason `json:"reasons"`
+	Backups struct {
+		Plan struct {
+			Host string `json:"host"`
+		} `json:"plan"`
+	} `json:"backups"`
 }
 
 // Down says that nobody runs the guest: Primary is where it ran last.

@@ -73,7 +73,7 @@ var orders = []order[*console.Guest]{
 	{ID: "resume", Title: "Resume", Notice: "%[1]s goes on where it stood still. It is protected as soon as its copy is complete.",
 		fits: func(g *console.Guest) bool { return suspended(g) && !waits(g) }, checked: true, body: once},
 	{ID: "switchover", Title: "Move to the other host", Notice: "%[1]s goes on from %[3]s. Connections stay, and clients wait for some milliseconds.",
-		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, body: once},
+		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, foresee: consequences, body: once},
 	{ID: "test-move", Rare: true, path: "switchover", Title: "Move it as a test", Notice: "%[1]s goes on from %[3]s, and its evidence lists that as a test. Connections stay, and clients wait for some milliseconds.",
 		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" },
 		Fields: []guestField{{Name: "drill", Label: "Which test it is", Help: "as: quarterly test, ticket 4711", Must: true}},
@@ -82,9 +82,9 @@ var orders = []order[*console.Guest]{
 		}},
 	{ID: "protect", Title: "Make a new copy", Notice: "The other host gets a copy of %[1]s again. Its users notice nothing.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica == "" && len(g.Spec.Hosts) > 1 }, checked: true, body: once},
-	{ID: "stop", Title: "Stop", Notice: "%[1]s is shut down as by its power button. Its users lose it until it is started again.", Typed: true, fits: runs, checked: true, body: once},
+	{ID: "stop", Title: "Stop", Notice: "%[1]s is shut down as by its power button. Its users lose it until it is started again.", Typed: true, fits: runs, checked: true, foresee: consequences, body: once},
 	{ID: "call-off", path: "stop", Title: "Don't start it", Notice: "%[1]s does not run now, and is not started either until somebody orders that again.", fits: waits, checked: true, body: once},
-	{ID: "suspend", Rare: true, Title: "Suspend", Notice: "%[1]s stands still, and its hosts save its memory. Its users lose it until it is resumed.", Typed: true, fits: runs, checked: true, body: once},
+	{ID: "suspend", Rare: true, Title: "Suspend", Notice: "%[1]s stands still, and its hosts save its memory. Its users lose it until it is resumed.", Typed: true, fits: runs, checked: true, foresee: consequences, body: once},
 	{ID: "discard-memory", Rare: true, Title: "Discard its memory", Notice: "%[1]s is stopped, as if its plug had been pulled. Whatever it has not saved to its disks is lost.", Typed: true, fits: suspended,
 		body: confirmed},
 	{ID: "reset", Rare: true, Title: "Restart at once", Notice: "%[1]s boots again as by its reset button. Whatever it has not saved is lost, and its users wait until it is up.", Typed: true, fits: runs, checked: true, body: plainly},
@@ -140,7 +140,10 @@ var orders = []order[*console.Guest]{
 			return map[string]any{"medium": strings.TrimSpace(q.Get("medium")), "drive": 1}, nil
 		}},
 	{ID: "hosts", Title: "Hosts", Admin: true, Setting: true, Notice: "%[1]s gets its copies on these hosts. A copy on a new host has to be filled first. With one host it has no copy, and ends with that host. A guest of the pool leaves it.",
-		Fields: []guestField{{Name: "hosts", Label: "Hosts, the preferred one first", Must: true, Now: func(g *console.Guest) string { return strings.Join(g.Spec.Hosts, ", ") }}}, body: newHosts},
+		Fields: []guestField{{Name: "hosts", Label: "Hosts, the preferred one first", Must: true, Now: func(g *console.Guest) string { return strings.Join(g.Spec.Hosts, ", ") }}}, body: newHosts,
+		warns: func(g *console.Guest) bool {
+			return g.Backups != nil || g.Exported() != nil || g.Drill.Running() != nil
+		}},
 	{ID: "objective", Title: "Time without protection", Admin: true, Setting: true, Notice: "There is an alarm when %[1]s was unprotected or down for longer than this in a month.",
 		Fields: []guestField{{Name: "minutes", Label: "Minutes in a month", Zero: "no objective", Must: true, Now: func(g *console.Guest) string {
 			return strconv.FormatFloat(float64(objectiveNow(g).UnprotectedMaxSeconds)/60, 'f', -1, 64)

@@ -32,7 +32,8 @@ func lookHost(v *visit) (*view, error) {
 		Against      []reason
 		Moves        []string
 		Here, Copies []row
-		Down         []row // they ran here last
+		Down         []row    // they ran here last
+		Pinned       []string // guests whose backup plans are pinned to it
 		Alarms       []notice
 		Loss         string
 		Load         loadNow
@@ -62,6 +63,9 @@ func lookHost(v *visit) (*view, error) {
 		o.Heading, o.Tone = fmt.Sprintf("%s does not answer", name), act
 	}
 	for _, r := range rows {
+		if r.Backups.Plan.Host == name {
+			b.Pinned = append(b.Pinned, r.Name)
+		}
 		switch {
 		case name == r.Primary && r.Down():
 			b.Down = append(b.Down, r)

@@ -71,6 +71,7 @@ var ofMachines = about[*station]{
 			Notice: "All guests of %[1]s get the other host instead, while they run. Each lacks protection until its new copy is complete. Then %[1]s leaves the cluster for good.",
 			fits:   func(s *station) bool { return s.isHost() && len(s.Others) > 0 },
 			Fields: []field[*station]{{Name: "by", Label: "Host that takes its place", Must: true, Offers: func(s *station) []string { return s.Others }}}, answer: replaced,
+			warns: (*station).isHost,
 			body: func(s *station, q url.Values) (map[string]any, error) {
 				return map[string]any{"by": q.Get("by"), "confirm": s.Name}, nil
 			}},
@@ -80,10 +81,10 @@ var ofMachines = about[*station]{
 			body: func(s *station, q url.Values) (map[string]any, error) {
 				return map[string]any{"host": s.Name, "off": true, "even_primary": q.Get("counted") == "it is switched off all the same", "confirm": s.Name}, nil
 			}},
-		{ID: "remove", Rare: true, Title: "Take it out of the cluster", Admin: true, Typed: true, gone: true, method: http.MethodDelete, checked: true,
+		{ID: "remove", Rare: true, Title: "Take it out of the cluster", Admin: true, Typed: true, gone: true, method: http.MethodDelete, checked: true, foresee: consequences,
 			Notice: "%[1]s leaves the cluster for good, and can come back only as a new member. Guests notice nothing: it is refused while one needs the machine.",
 			body:   func(s *station, _ url.Values) (map[string]any, error) { return map[string]any{"confirm": s.Name}, nil }},
-		{ID: "revoke", Rare: true, Title: "Cut it off, as one that was stolen", Admin: true, Typed: true, gone: true, method: http.MethodDelete, checked: true, foresee: lostWithIt,
+		{ID: "revoke", Rare: true, Title: "Cut it off, as one that was stolen", Admin: true, Typed: true, gone: true, method: http.MethodDelete, checked: true, foresee: consequences,
 			Notice: "All members refuse %[1]s at once, whatever it runs. To its guests this is the loss of the host: protected ones go on elsewhere, and the others end.",
 			body: func(s *station, _ url.Values) (map[string]any, error) {
 				return map[string]any{"confirm": s.Name, "revoke": true}, nil

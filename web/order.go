@@ -37,6 +37,8 @@ type order[T any] struct {
 	// foresee tells what the API answers to that.
 	foresee func(json.RawMessage) string
 	body    func(T, url.Values) (map[string]any, error)
+	// warns says whether the submitted form gets a dry run first (warnFirst); nil: never.
+	warns func(T) bool
 	// answer is what is shown of the API's answer. nil: the page that offers the order shows what comes of it.
 	answer func(T, json.RawMessage) (*view, string, error)
 	// restores has the dry run shown and confirmed first: see reviewRestore.
@@ -80,6 +82,7 @@ type offer struct {
 	Against         string // why it would be refused now
 	Refused         bool   // it was
 	Foreseen        string // what else it would do
+	Warned          string // the field values for which Foreseen holds
 	Answer          string // what has come of it
 }
 
@@ -252,6 +255,9 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 			return "", reviewRestore(plan, q), nil
 		}
 	} else if err == nil {
+		if page := a.warnFirst(v, o, t, q); page != nil {
+			return "", page, nil
+		}
 		err = a.carryOut(v, o, t, q, false, into)
 	}
 	if err != nil {

@@ -6,8 +6,8 @@
 //	a token is issued or used -> Token, Admit
 //	an operator's order       -> Remove, Revoke, Replace, Readmit
 //
-// Invariants. Nobody takes the place of a member that lives. Remove loses nothing: no guest's only copy, no majority, no key. What Revoke and an
-// operator's word may lose is named before.
+// Invariants. Nobody takes the place of a member that lives. Remove loses no guest's only copy, no majority and no key. Lost restore points, and
+// what Revoke and an operator's word may lose, are named before.
 package members
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/refusal"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests"
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -51,6 +52,7 @@ type Parts struct {
 	Control    *guests.Control
 	Places     *guests.Places
 	Pool       Pool
+	Backups    *backupjobs.Jobs
 
 	// Others lists the other members at their newest addresses.
 	Others func() []pki.Seed
@@ -185,7 +187,7 @@ func (m *Members) Remove(ctx context.Context, name, operator string) error {
 	if err := m.CheckRemove(ctx, name); err != nil {
 		return err
 	}
-	return m.takeOut(ctx, name, "remove a member", operator, nil)
+	return m.takeOut(ctx, name, "remove a member", operator, m.LostPoints(ctx, name))
 }
 
 // CheckRevoke says why a member's certificates can't be revoked, or what is lost with it, for people.
@@ -204,7 +206,7 @@ func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string
 			losses = append(losses, fmt.Sprintf("guest %s: %s", a.Guest, why))
 		}
 	}
-	return losses, m.keepsMajority(m.p.Reports.All(ctx, peers.AnswerTime), name)
+	return append(losses, m.LostPoints(ctx, name)...), m.keepsMajority(m.p.Reports.All(ctx, peers.AnswerTime), name)
 }
 
 // Revoke takes a member out at once, whatever it runs, and revokes all its certificates. It is for a machine that was stolen, or that somebody has

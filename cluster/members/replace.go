@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -35,7 +36,8 @@ type Move struct {
 	// Problem is what is in the way, and how it is put right.
 	Problem string
 
-	switchover bool // first
+	successor  string // the host that it gets instead
+	switchover bool   // first
 	// unprotects says that the guest gives up the copy that it has for one that has yet to be filled.
 	unprotects bool
 }
@@ -47,7 +49,7 @@ func hasLeft(a pact.Assignment, host string) bool {
 
 // planMove decides what can be done now about a guest whose host is replaced. alive says that the old one answers.
 func planMove(a pact.Assignment, old, by string, alive bool) Move {
-	m := Move{Guest: a.Guest, Done: true}
+	m := Move{Guest: a.Guest, Done: true, successor: by}
 	for _, h := range a.Spec.Hosts {
 		switch {
 		case h != old && h != by:
@@ -139,6 +141,11 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 	if err := m.p.Operators.Record(ctx, operator, "", "replace a member", map[string]any{"name": old, "by": by, "guests": len(moves)}); err != nil {
 		return nil, "", err
 	}
+	for _, a := range m.p.Node.Guests() { // an interrupted replacement may have moved a guest without its plan
+		if err := m.repin(ctx, a.Guest, old, by, operator); err != nil {
+			return nil, "", err
+		}
+	}
 	waits := inTurn(moves, func(move Move) error { return m.carryOut(ctx, move, old, operator) }, func(guest string) string { return m.uncopied(ctx, guest) })
 	if _, member := m.p.Node.Member(old); !member {
 		return moves, "", nil
@@ -197,7 +204,7 @@ func (m *Members) uncopied(ctx context.Context, guest string) string {
 }
 
 func (m *Members) carryOut(ctx context.Context, move Move, old, operator string) error {
-	if _, err := m.p.Places.Admit(ctx, move.Guest, move.Hosts); err != nil {
+	if _, err := m.admit(ctx, move); err != nil {
 		return err
 	}
 	if move.switchover {
@@ -213,5 +220,16 @@ func (m *Members) carryOut(ctx context.Context, move Move, old, operator string)
 	if err := m.p.Places.Set(ctx, move.Guest, move.Hosts, operator); err != nil {
 		return err
 	}
-	return m.p.Places.AwaitHosts(ctx, move.Guest, move.Hosts)
+	if err := m.p.Places.AwaitHosts(ctx, move.Guest, move.Hosts); err != nil {
+		return err
+	}
+	return m.repin(ctx, move.Guest, old, move.successor, operator)
+}
+
+// admit checks a move's first step against the operations running on its guest.
+func (m *Members) admit(ctx context.Context, move Move) (warnings []string, err error) {
+	if move.switchover {
+		return m.p.Control.Admit(ctx, move.Guest, overlap.Request{Operation: overlap.Switchover})
+	}
+	return m.p.Places.Admit(ctx, move.Guest, move.Hosts)
 }

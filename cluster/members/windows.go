@@ -47,7 +47,7 @@ func (m *Members) CheckWindow(ctx context.Context, name string, w maintenancepla
 			warnings = append(warnings, fmt.Sprintf("maintenance of %s is planned %s: if the cluster can't spare both hosts, one waits for the other", d.Name, other.Span()))
 		}
 	}
-	return warnings, nil
+	return append(warnings, m.PlanWarningsWithout(ctx, name)...), nil
 }
 
 func (m *Members) keepsTimes(name string) error {

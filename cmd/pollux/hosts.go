@@ -32,11 +32,26 @@ With one host left the guest has no protection, and an alarm says so. At a termi
 					return nil, err
 				}
 			}
+			if !yes && !o.dryRun && canAsk(cmd) {
+				if err := p.confirmHostWarnings(ctx, cmd, name, hosts); err != nil {
+					return nil, err
+				}
+			}
 			return p.client().SetHosts(ctx, name, console.SetHostsRequest{Hosts: hosts, Operator: operator(), DryRun: o.dryRun, Wait: o.waiting()})
 		})
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
 	cmd.Use, cmd.Args = "hosts NAME HOST[,HOST…]", cobra.ExactArgs(2)
 	return cmd
+}
+
+// confirmHostWarnings asks before a change of hosts that affects the guest's backup plan or a running operation.
+func (p *program) confirmHostWarnings(ctx context.Context, cmd *cobra.Command, name string, hosts []string) error {
+	g, err := p.client().SetHosts(ctx, name, console.SetHostsRequest{Hosts: hosts, Operator: operator(), DryRun: true})
+	if err != nil || len(g.Warnings) == 0 {
+		return err
+	}
+	_, err = confirm(cmd, false, "guest", name, "With these hosts "+strings.Join(g.Warnings, "; "))
+	return err
 }
 
 // confirmAlone asks before a guest loses its protection. One that has no second host now has none to lose.
@@ -65,10 +80,12 @@ once that is put right. --dry-run tells what would be done.`,
 			if err != nil {
 				return err
 			}
+			warn(cmd, plan.Warnings)
 			if dryRun {
 				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) {
 					fmt.Fprintln(w, "would be done:")
 					moves(w, plan.Guests)
+					lostWith(w, plan.LostWithIt)
 				})
 			}
 			if !yes {
@@ -76,6 +93,7 @@ once that is put right. --dry-run tells what would be done.`,
 					return err
 				}
 			}
+			lostWith(cmd.ErrOrStderr(), plan.LostWithIt)
 			if q.Confirm, err = confirm(cmd, yes, "machine", args[0], fmt.Sprintf("This takes %s out of the cluster for good, once no guest needs it", args[0])); err != nil {
 				return err
 			}

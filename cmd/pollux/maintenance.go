@@ -48,6 +48,7 @@ With --until or --for it ends by itself. Ordered again, it gets that end, or non
 			if err != nil {
 				return err
 			}
+			warn(cmd, m.Warnings)
 			return p.write(cmd.OutOrStdout(), m, func(w io.Writer) { maintained(w, m, o) })
 		},
 	}
