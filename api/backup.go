@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -13,10 +14,12 @@ func (s *Server) backup(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name, control := r.PathValue("name"), s.d.Guests().Control
-	var host, job string
-	if q.DryRun {
-		host, err = control.CheckBackup(name, q.Directory, q.Host)
-	} else {
+	host, err := control.CheckBackup(name, q.Directory, q.Host)
+	if err != nil {
+		return nil, err
+	}
+	var job string
+	if _, err = s.admitOperation(r, overlap.Backup, host); err == nil && !q.DryRun {
 		host, job, err = control.Backup(r.Context(), restores.BackupOrder{Guest: name, Directory: q.Directory, Raw: !q.Series, NoFreeze: q.NoFreeze, Operator: q.Operator}, q.Host)
 	}
 	if err != nil {

@@ -74,7 +74,11 @@ func (s *Server) diskJob(r *http.Request, dryRun bool, confirm string, w guests.
 			return nil, err
 		}
 	}
-	answer.Warnings = append(answer.Warnings, p.Warnings...)
+	overlaps, err := s.d.Guests().Restores.Admit(r.Context(), p.Order, p.Host)
+	if err != nil {
+		return nil, err
+	}
+	answer.Warnings = slices.Concat(answer.Warnings, p.Warnings, overlaps)
 	for _, why := range p.Elsewhere {
 		answer.Warnings = append(answer.Warnings, "the backups of another host may be newer, and can't be looked at: "+why)
 	}

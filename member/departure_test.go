@@ -43,7 +43,8 @@ func TestSnapshotsAndPlansOfALeavingHost(t *testing.T) {
 	work, err := c.Maintain(ctx, "b", console.MaintenanceRequest{On: true, DryRun: true})
 	p.ok(nil, err)
 	contains(work.Warnings, "pinned to b")
-	contains(replace(false).Warnings, "is re-pinned from b to c")
+	contains(replace(true).Warnings, "is re-pinned from b to c")
+	p.w.eventually("b is replaced", func() bool { return replace(false).Removed }) // repeated if a step times out
 	for _, m := range []*machine{p.w, successor} {
 		m.sees("c has the replica", protectedBy("a", "c"))
 	}
@@ -65,4 +66,9 @@ func TestSnapshotsAndPlansOfALeavingHost(t *testing.T) {
 		contains(m.LostWithIt, "guest g: snapshot second")
 		contains(m.Warnings, "pinned to c")
 	}
+	successor.burns()
+	p.w.eventually("the catalog names the snapshot of a host that is down", func() bool {
+		m, err := c.RemoveMember(ctx, "c", console.RemoveMemberRequest{Revoke: true, DryRun: true})
+		return err == nil && strings.Contains(strings.Join(m.LostWithIt, "\n"), "snapshot second")
+	})
 }

@@ -53,7 +53,6 @@ func TestOverlappingOperations(t *testing.T) {
 		})
 	}
 	p.ok(c.RemoveBackupPlan(ctx, "g", console.BackupOrder{}))
-	p.ok(c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{DiskBytes: []uint64{1 << 20}}})) // the size of a fake's copies
 	dir := filepath.Join(p.dir, "manual")
 	p.ok(nil, os.Mkdir(dir, 0o700))
 	backup := func(dry bool) (any, error) {
@@ -73,6 +72,7 @@ func TestOverlappingOperations(t *testing.T) {
 	check(overlap.Stop, "", func(dry bool) (any, error) { return c.Stop(ctx, "g", console.StopRequest{DryRun: dry}) })
 	p.w.sees("the backup is aborted", func(g *console.Guest) bool { return g.State == "stopped" && g.Backups == nil })
 
+	p.ok(c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{DiskBytes: []uint64{1 << 20}}})) // the size of a fake's copies
 	obstacle := filepath.Join(disks.Journal(p.a.cfg.GuestDir("g")), "obstacle")
 	p.ok(nil, os.MkdirAll(obstacle, 0o700))
 	revert := console.RestoreRequest{Snapshot: "s", Confirm: "g"}

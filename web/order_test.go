@@ -39,7 +39,7 @@ func TestOrders(t *testing.T) {
 		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"-1"}}, nil},
 		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"NaN"}}, nil},
 		{"/guests/ehr-web/do/balloon", nil, nil},
-		{"/guests/ehr-web/do/hosts", url.Values{"hosts": {"b, c"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/hosts", Body: m{"hosts": []any{"b", "c"}, "wait_seconds": -1.0}}},
+		{"/guests/ehr-web/do/hosts", url.Values{"hosts": {"b, c"}, "warned": {"hosts=b%2C+c"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/hosts", Body: m{"hosts": []any{"b", "c"}, "wait_seconds": -1.0}}},
 		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {"2,5"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 2500.0}}},
 		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {" "}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 0.0}}},
 		{"/guests/ehr-web/do/stop-timeout", nil, nil},

@@ -293,7 +293,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		Host: d.name, Address: d.cfg.ClusterAddress, Issuer: d.issuer, Events: d.audit, Operators: d.operators, Node: d.node, Gossip: d.gossip,
 		Client: d.client, Reports: d.reports, Quarantine: d.quarantine,
 		Hosting: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, Others: d.discovery.Others,
-		Pool: d.placer, Backups: d.guests.Backups,
+		Pool: d.placer, Backups: d.guests.Backups, Catalog: d.guests.Catalog,
 	})
 	d.alarms.Patience = alarmsStay * d.cfg.Timeouts.Standby.D()
 	d.selfcheck = selfcheck.New(selfcheck.Parts{

@@ -8,6 +8,8 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/base/throttle"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/move"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
@@ -57,6 +59,20 @@ func (s *Places) Admit(ctx context.Context, guest string, hosts []string) (warni
 		return nil, err
 	}
 	return NewControl(s.p).Admit(ctx, guest, overlap.ForHosts(a, hosts))
+}
+
+// Admit is Control.Admit for a disk job. Until its host is chosen, host is "" and only conflicts that hold on every host are found.
+func (r *Restores) Admit(ctx context.Context, o restores.Order, host string) (warnings []string, err error) {
+	guest, q := o.Guest, overlap.Request{Operation: overlap.Restore, Host: host}
+	switch {
+	case o.Kind == hostinfo.JobSnapshot && o.Memory:
+		q.Operation = overlap.MemorySnapshot
+	case o.Kind == hostinfo.JobSnapshot:
+		q.Operation = overlap.Snapshot
+	case o.Kind == hostinfo.JobClone && o.From.Snapshot == "" && host != "": // for the new guest, a clone is a restore
+		guest, q.Operation = o.From.Guest, overlap.Clone
+	}
+	return NewControl(r.p).Admit(ctx, guest, q)
 }
 
 // operations lists a guest's replica move, and what is running for it on those of hosts that answer in time.

@@ -98,8 +98,8 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		}
 	}
 	reports := r.p.Reports.All(ctx, peers.AnswerTime)
-	if j, busy := running(reports, w.Guest); busy {
-		return p, refuse(restores.Busy(j))
+	if _, err := r.Admit(ctx, w.Order, ""); err != nil {
+		return p, err
 	}
 	p.Order = w.Order
 	var hosts []string
@@ -268,24 +268,6 @@ func running(reports map[string]peers.HostInfo, guest string) (hostinfo.DiskJob,
 		}
 	}
 	return hostinfo.DiskJob{}, false
-}
-
-// CheckIdle refuses to start a guest that is being restored. Where its host does not say so, the start ends that restore.
-func (r *Restores) CheckIdle(ctx context.Context, guest string) error {
-	a, _ := r.p.Node.Guest(guest)
-	if a.Runs() {
-		return nil
-	}
-	for _, h := range a.Spec.Hosts {
-		if !r.p.tells(h) {
-			continue
-		}
-		info, _ := r.p.Reports.Of(ctx, h, peers.AnswerTime)
-		if j, busy := running(map[string]peers.HostInfo{h: info}, a.Guest); busy && j.Kind != hostinfo.JobSnapshot && j.Kind != hostinfo.JobBackup {
-			return refuse(restores.Busy(j))
-		}
-	}
-	return nil
 }
 
 // Cancel stops the job of a guest, which need not exist yet, and returns it.

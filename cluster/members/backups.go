@@ -23,7 +23,7 @@ func (m *Members) LostPoints(ctx context.Context, host string) []string {
 		info, _ := m.p.Reports.Of(ctx, host, peers.AnswerTime) // without an answer the catalog has to do
 		reported = info.Snapshots
 	}
-	return departure.Losses(host, nil, reported, func(h string) bool { _, ok := m.p.Node.Member(h); return ok })
+	return departure.Losses(host, m.p.Catalog.All(), reported, func(h string) bool { _, ok := m.p.Node.Member(h); return ok })
 }
 
 // PlanWarnings says why a guest's backup plan would stop or fail if the guest had these hosts.

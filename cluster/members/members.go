@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -53,6 +54,7 @@ type Parts struct {
 	Places     *guests.Places
 	Pool       Pool
 	Backups    *backupjobs.Jobs
+	Catalog    *catalog.Catalog
 
 	// Others lists the other members at their newest addresses.
 	Others func() []pki.Seed

@@ -25,7 +25,11 @@ func Losses(host string, catalog []restorepoint.Point, reported []hostinfo.Snaps
 		groups[key] = append(groups[key], p)
 	}
 	for _, s := range reported {
-		add(restorepoint.Point{Kind: restorepoint.Snapshot, Guest: s.Guest, Name: s.Name, Capture: restorepoint.Capture{Time: s.Time}})
+		kind := restorepoint.Snapshot
+		if s.Undo {
+			kind = restorepoint.Undo
+		}
+		add(restorepoint.Point{Kind: kind, Guest: s.Guest, Name: s.Name, Capture: restorepoint.Capture{Time: s.Time}})
 	}
 	for _, p := range catalog {
 		here := p.WithStatus(func(h string) bool { return h == host }).Status == restorepoint.Good

@@ -83,7 +83,7 @@ var table = []row{
 	{Suspend, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
 	{Start, nil, []rule{waitHere, abort, waitHere, waitHere, refuse}},
 	{Stop, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
-	{Delete, nil, []rule{refuse, abort, yes, yes, abort}},
+	{Delete, nil, []rule{refuse, refuse, yes, yes, abort}},
 	{Takeover, []rule{abortHere, abortHere, abort, abortHere, abort, abort, abort}, nil},
 }
 
