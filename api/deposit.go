@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strconv"
@@ -48,7 +49,13 @@ func (g *guard) wrongSite(r *http.Request, from string) error {
 	return console.Errorf(console.CodeUnauthorized, "the token is not good: it was revoked or replaced. `pollux site accept` there gives a new one")
 }
 
-func greetSite(_ *http.Request, t *site.Site) (any, error) { return sites.Greet(t), nil }
+func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
+	var g sites.Greeting
+	if err := json.NewDecoder(r.Body).Decode(&g); err != nil && !errors.Is(err, io.EOF) { // 0.3.0 sends no body
+		return nil, console.Errorf(console.CodeInvalid, "the greeting can't be read: %v", err)
+	}
+	return s.d.Guests().Sites.Heartbeat(r.Context(), t, g), nil
+}
 
 func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
 	var p backups.Parcel

@@ -166,7 +166,7 @@ func (s *Server) endpoints() []endpoint {
 		{pattern: "DELETE /api/v1/sites/{name}", allow: admins, answer: s.aboutSite((*sites.Sites).Remove)},
 		{pattern: "POST /api/v1/sites/{name}/revoke", allow: admins, answer: s.aboutSite((*sites.Sites).Revoke)},
 		{pattern: "POST /api/v1/sites/{name}/takeover", allow: admins, answer: s.takeOverSite},
-		{pattern: "POST /api/v1/deposit/greet", open: true, answer: s.deposit(greetSite)}, // these four want a site's token
+		{pattern: "POST /api/v1/deposit/greet", open: true, answer: s.deposit(s.greetSite)}, // these four want a site's token
 		{pattern: "POST /api/v1/deposit/offer", open: true, answer: s.deposit(s.offerCopy)},
 		{pattern: "POST /api/v1/deposit/bytes/{guest}/{sum}/{at}", open: true, answer: s.deposit(s.putCopy)},
 		{pattern: "POST /api/v1/deposit/sums/{guest}/{sum}/{at}", open: true, answer: s.deposit(s.followRecipe)},

@@ -14,6 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -91,6 +93,7 @@ func (s *Server) takeOverSite(r *http.Request) (any, error) {
 // planTakeover plans a restore for each step, and puts them in the order in which their guests start.
 func (s *Server) planTakeover(r *http.Request, q console.SiteTakeoverRequest, found []sites.Step) (steps []sites.Step) {
 	after, byName := map[string][]string{}, map[string]sites.Step{}
+	var candidates []site.Candidate
 	for _, step := range found {
 		after[step.Guest] = nil
 		if step.Error == "" {
@@ -99,10 +102,15 @@ func (s *Server) planTakeover(r *http.Request, q console.SiteTakeoverRequest, fo
 				step.Error = err.Error()
 			} else {
 				after[step.Guest] = p.Found.Description.Spec.StartAfter
+				candidates = append(candidates, site.Candidate{Guest: step.Guest, Time: step.Time, Nets: p.Spec.Nets})
+				warnings = append(warnings, fmt.Sprintf("it has no backup plan here: set one with `pollux backup plan set %s`", plain.Shell(step.Guest)))
 				step.Job, step.Warnings, step.Begin = p.ID, warnings, func(ctx context.Context) error { return s.beginTaken(ctx, p) }
 			}
 		}
 		byName[step.Guest] = step
+	}
+	for guest, why := range site.Conflicts(candidates) {
+		byName[guest] = sites.Step{Taken: site.Taken{Guest: guest, Time: byName[guest].Time, Error: why}}
 	}
 	for _, guest := range site.StartOrder(after) {
 		steps = append(steps, byName[guest])
@@ -128,8 +136,38 @@ func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from 
 		}
 	}
 	p.Spec.UserFiles = true // another site has named them
+	if pair, warnings := s.withReplica(r, p); pair != nil {
+		p.Spec = pair
+		return p, warnings, nil
+	}
 	_, warnings, err = s.checkNew(r, p.Guest, p.Spec, true)
 	return p, warnings, err
+}
+
+// withReplica adds a second host to a guest that had only one at the other site, preferring hosts that answer and fit.
+// It returns nil if the guest has a second host already, or no host is eligible.
+func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *pact.Spec, warnings []string) {
+	for _, m := range s.d.Node().Members() {
+		if len(p.Spec.Hosts) > 1 || best != nil && len(warnings) == 0 {
+			break
+		}
+		if m.Role != pki.RoleHost || m.Name == p.Host {
+			continue
+		}
+		spec := p.Spec.Clone()
+		spec.Hosts = []string{p.Host, m.Name}
+		_, found, err := s.checkNew(r, p.Guest, &spec, true)
+		if err != nil {
+			continue
+		}
+		if _, err := s.d.Reports().Of(r.Context(), m.Name, askTimeout); err != nil {
+			found = append(found, "it has no replica until "+m.Name+" is back")
+		}
+		if best == nil || len(found) < len(warnings) {
+			best, warnings = &spec, found
+		}
+	}
+	return best, warnings
 }
 
 // beginTaken orders such a restore, when those of the guests before it are over.

@@ -35,6 +35,9 @@ func (s *Server) hindered(ctx context.Context, name, host string) []string {
 
 // hinders says what the host lacks that is to start a guest; "": nothing that is known. host is the operator's choice, if he has made one.
 func (s *Server) hinders(ctx context.Context, a pact.Assignment, host string) string {
+	if why := s.d.Guests().Sites.Blocked(a); why != "" && host == "" {
+		return why
+	}
 	if host = cmp.Or(host, s.d.Guests().Control.Starter(a)); host == "" {
 		return ""
 	}

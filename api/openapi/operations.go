@@ -153,7 +153,7 @@ var Operations = []Operation{
 	del[console.SiteOrder, []console.Site]("/api/v1/sites/{name}", "Remove a site"),
 	post[console.SiteOrder, []console.Site]("/api/v1/sites/{name}/revoke", "Revoke a site's token"),
 	post[console.SiteTakeoverRequest, console.SiteTakeover]("/api/v1/sites/{name}/takeover", "Restore and start the guests of a site that is lost"),
-	post[any, sites.Answer]("/api/v1/deposit/greet", "Between sites: try the token").takes(""),
+	post[sites.Greeting, sites.Answer]("/api/v1/deposit/greet", "Between sites: try the token, and ask about a takeover"),
 	post[backups.Parcel, sites.Answer]("/api/v1/deposit/offer", "Between sites: offer a copy"),
 	post[any, sites.Answer]("/api/v1/deposit/bytes/{guest}/{sum}/{at}", "Between sites: send a part of a copy").takes(octets),
 	post[any, sites.Answer]("/api/v1/deposit/sums/{guest}/{sum}/{at}", "Between sites: name parts of a copy that are there already").takes(octets),

@@ -25,6 +25,7 @@ const (
 
 	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
 	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
+	SiteUnchecked = "site-unchecked"  // guests booted without a reply from the second site
 	DrillOverdue  = "drill-overdue"   // a drill of its plan has not passed
 
 	NoMajority     = "no-majority"      // nothing can be decided
@@ -123,6 +124,7 @@ var kinds = map[string]kind{
 
 	SiteCopyOld:   {Careful, "a-copy-at-another-site-is-too-old"},
 	SiteTakenOver: {Act, "another-site-has-taken-over"},
+	SiteUnchecked: {Act, "guests-booted-without-a-reply-from-the-other-site"},
 	DrillOverdue:  {Careful, "a-drill-is-overdue"},
 
 	NoMajority:     {Act, "no-majority-of-the-voters"},

@@ -153,7 +153,8 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 	})
 	d.keepers = keeper.New(keeper.Parts{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
-		IsUp: func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		IsUp:     func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		BootHold: func(a pact.Assignment) string { return d.guests.Sites.BootHold(a) },
 	})
 	if err := d.open(cpu); err != nil {
 		d.cancel()

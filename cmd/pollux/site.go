@@ -254,7 +254,7 @@ Guests that are here already stay as they are, so the same command again does wh
 			}
 			plan.Warnings = nil
 			err = p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showTakeover(w, plan) })
-			if err == nil && slices.ContainsFunc(plan.Guests, func(g site.Taken) bool { return g.Error != "" }) {
+			if err == nil && slices.ContainsFunc(plan.Guests, func(g site.Taken) bool { return g.Error != "" && !g.Deleted }) {
 				err = errors.New("not all guests were taken over by this order")
 			}
 			return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -26,8 +27,12 @@ import (
 
 const (
 	// turnTime is how long a request waits for what is being done with its site's files, before it is told to ask again.
-	turnTime   = 5 * time.Second
-	sweepEvery = 10 * time.Minute
+	turnTime = 5 * time.Second
+	// inspectWait is how long an offer waits for the inspection of its guest's delivery.
+	inspectWait = 250 * time.Millisecond
+	// reserveTime is how long an idle delivery keeps its share of the quota.
+	reserveTime = 5 * time.Minute
+	sweepEvery  = 10 * time.Minute
 )
 
 // Answer is the receiver's to a parcel that is offered, or to bytes of it.
@@ -50,6 +55,8 @@ type Answer struct {
 // depot is where this host keeps the copies of a site. Whoever has the turn may use its files, and the fields below that.
 type depot struct {
 	heard time.Time // when the site last showed its token; guarded by Sites.mu
+	// inspections has, by guest, a channel that is closed when its delivery has been inspected. An inspection does not hold the turn.
+	inspections sync.Map
 
 	turn     chan struct{}
 	used     int64                // bytes
@@ -61,7 +68,8 @@ type depot struct {
 // delivery is a parcel whose bytes are expected.
 type delivery struct {
 	*backups.Delivery
-	seeds map[string][]seed // by the sums of its images
+	seeds  map[string][]seed // by the sums of its images
+	active time.Time         // of the last request
 }
 
 func (s *Sites) depot(name string) *depot {
@@ -92,7 +100,11 @@ func (s *Sites) Depositor(token string) (*site.Site, bool) {
 		return nil, false
 	}
 	t, err := s.Find(c.site)
-	if err != nil || t.From == nil || t.From.Host != s.p.Config.Name || !matches(token, t.Secret) {
+	if err != nil || t.From == nil || t.From.Host != s.p.Config.Name {
+		return nil, false
+	}
+	// After a takeover Greet refuses every request, so a revoked token learns of the takeover and nothing else.
+	if !matches(token, t.Secret) && (t.TakenOver.IsZero() || !matches(token, t.RevokedSecret)) {
 		return nil, false
 	}
 	d := s.depot(t.Name)
@@ -156,7 +168,11 @@ func Greet(t *site.Site) Answer {
 	if t.TakenOver.IsZero() {
 		return Answer{}
 	}
-	return Answer{TakenOver: true, Refused: "it has taken over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and takes no more copies"}
+	why := "it has taken over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and takes no more copies"
+	if t.Secret == "" {
+		why += "; the token was revoked or replaced"
+	}
+	return Answer{TakenOver: true, Refused: why}
 }
 
 // Offer answers how much of a parcel is here. Once all is, it is inspected, and the answer to a later offer says what has come of that.
@@ -168,18 +184,30 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backups.Parcel) Answe
 		return refused(err)
 	}
 	d := s.depot(t.Name)
+	if done, inspecting := d.inspections.Load(p.Guest); inspecting {
+		select {
+		case <-done.(chan struct{}):
+		case <-time.After(inspectWait):
+		}
+	}
 	if !d.enter(ctx) {
+		return Answer{Busy: true}
+	}
+	defer d.leave()
+	if _, inspecting := d.inspections.Load(p.Guest); inspecting {
 		return Answer{Busy: true}
 	}
 	next, err := s.expect(ctx, t, d, p)
 	if err == nil && p.Number == next.Has+1 && next.Missing() == 0 {
-		// It goes on if the line breaks, and may take hours.
-		if !s.p.Tasks.Begin(func() { defer d.leave(); s.admit(s.p.Tasks.Context(), t, d, next) }) {
-			d.leave()
-		}
+		done := make(chan struct{})
+		d.inspections.Store(p.Guest, done)
+		s.p.Tasks.Begin(func() { // it goes on if the line breaks, and may take hours
+			defer close(done)
+			defer d.inspections.Delete(p.Guest)
+			s.admit(s.p.Tasks.Context(), t, d, next)
+		})
 		return Answer{Busy: true}
 	}
-	defer d.leave()
 	if err == nil && p.Number <= next.Has { // the cluster may not have heard of it yet
 		err = s.publish(ctx, t, p.Guest)
 	}
@@ -229,11 +257,21 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 		return err
 	})
 	if err == nil && next.Missing() > 0 {
-		if err = d.takes(t, next.Missing()); err == nil {
-			d.expected[p.Guest] = &delivery{next, s.seeds(t, p)}
+		if err = d.takes(t, next.Missing()+d.reserved()); err == nil {
+			d.expected[p.Guest] = &delivery{next, s.seeds(t, p), time.Now()}
 		}
 	}
 	return next, err
+}
+
+// reserved is what the deliveries in progress still need. Without it they could fill the quota together, and none would finish.
+func (d *depot) reserved() (bytes int64) {
+	for _, next := range d.expected {
+		if time.Since(next.active) < reserveTime {
+			bytes += next.Missing()
+		}
+	}
+	return bytes
 }
 
 // usage is the size of all files in a directory.
@@ -245,6 +283,8 @@ func usage(dir *os.Root) (bytes int64, err error) {
 		info, err := dir.Lstat(name)
 		if err == nil {
 			bytes += info.Size()
+		} else if errors.Is(err, fs.ErrNotExist) { // removed by a concurrent inspection
+			return nil
 		}
 		return err
 	})
@@ -298,6 +338,7 @@ func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*de
 	if next == nil { // as after a restart of this daemon
 		return Answer{Busy: true}
 	}
+	next.active = time.Now()
 	a, err := do(d, next)
 	if err != nil {
 		delete(d.expected, guest) // the next offer looks at the files again
@@ -321,20 +362,26 @@ func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at in
 // admit inspects a delivery, and has it count.
 func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backups.Delivery) {
 	_, err := tasks.UnlessHung(ctx, func() (any, error) {
+		return nil, s.inFolders(t, next.Guest, func(f backups.Folders) error { return f.Inspect(ctx, next) })
+	})
+	for !d.enter(ctx) {
+		if ctx.Err() != nil {
+			return
+		}
+	}
+	defer d.leave()
+	if d.failed[next.Guest] = err; err != nil || !s.stands(t) { // the next offer hears why not
+		return
+	}
+	_, d.failed[next.Guest] = tasks.UnlessHung(ctx, func() (any, error) {
 		return nil, s.inFolders(t, next.Guest, func(f backups.Folders) error {
-			if err := f.Inspect(ctx, next); err != nil || !s.stands(t) { // the next offer hears why not
-				return err
-			}
 			if err := f.Admit(ctx, next); err != nil {
 				return err
 			}
 			s.note(t, next.Guest, "arrived", map[string]any{"number": next.Number})
-			return s.update(ctx, t, next.Guest, func(r *site.Record) { r.Error = "" })
+			return s.update(ctx, t, next.Guest, func(r *site.Record) { r.Error, r.Deleted = "", time.Time{} })
 		})
 	})
-	if err != nil {
-		d.failed[next.Guest] = err
-	}
 }
 
 // publish has all members know a guest's newest copy, and deletes those that are not kept any longer.

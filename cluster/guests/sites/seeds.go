@@ -38,7 +38,7 @@ func (s *Sites) seeds(t *site.Site, p backups.Parcel) map[string][]seed {
 	all := map[string][]seed{}
 	for _, i := range p.Images {
 		if found := byDisk[i.Disk]; found != nil {
-			all[i.Sum] = found
+			all[i.Sum] = append(all[i.Sum], found...)
 		}
 	}
 	return all

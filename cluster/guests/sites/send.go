@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -48,13 +50,15 @@ type turnedDown struct{ Answer }
 
 func (e turnedDown) Error() string { return "the other site refuses: " + e.Refused }
 
-// line is this host's way to a site. One goroutine uses it.
+// line is this host's way to a site. Each guest's transfer has a goroutine, and they take turns request by request.
 type line struct {
 	*Sites
-	to    *site.Site
-	http  *http.Client
-	free  time.Time // when the next request may leave
-	waits map[string]wait
+	to     *site.Site
+	http   *http.Client
+	active sync.Map // names of the guests that have a goroutine
+
+	turn chan struct{} // held during a request, and guards free
+	free time.Time     // when the next request may leave
 }
 
 type wait struct {
@@ -62,9 +66,15 @@ type wait struct {
 	pause time.Duration
 }
 
+// longer is the wait after one more failure.
+func (w wait) longer() wait {
+	pause := min(max(2*w.pause, pauseMin), pauseMax)
+	return wait{time.Now().Add(pause), pause}
+}
+
 func newLine(s *Sites, t *site.Site) *line {
 	c, _ := parseCredential(t.Secret) // nobody passes for the receiver of one that can't be read
-	return &line{Sites: s, to: t, waits: map[string]wait{}, http: &http.Client{
+	return &line{Sites: s, to: t, turn: make(chan struct{}, 1), http: &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: askTime, IdleConnTimeout: askTime},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       requestTime,
@@ -73,6 +83,12 @@ func newLine(s *Sites, t *site.Site) *line {
 
 // ask sends one request, when the rate allows it.
 func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return a, ctx.Err()
+	}
 	if !throttle.Sleep(ctx, time.Until(l.free)) {
 		return a, ctx.Err()
 	}
@@ -110,15 +126,6 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 	return said.Answer, nil
 }
 
-// greet asks whether the site takes copies.
-func (l *line) greet(ctx context.Context) error {
-	defer l.http.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	_, err := l.ask(ctx, "greet", nil)
-	return err
-}
-
 // rate is this host's share of the site's; 0: there is no limit.
 func (l *line) rate() int64 {
 	if l.to.To.RateBytes == 0 {
@@ -142,28 +149,45 @@ func (l *line) sender(guest string, b *backupplan.Backup) string {
 	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive })
 }
 
-// round sends what is this host's to send, one guest after the other.
+// round starts a transfer for each guest that needs one.
 func (l *line) round(ctx context.Context) {
 	for _, guest := range l.guests(l.to) {
-		a, exists := l.p.Node.Guest(guest)
-		if !exists || time.Now().Before(l.waits[guest].until) {
+		if l.pending(guest) == nil {
 			continue
 		}
-		r := l.record(l.to, guest)
-		b := r.Next(l.p.Backups.State(&a).Planned)
-		if b == nil || l.sender(guest, b) != l.p.Config.Name {
-			continue
+		if _, active := l.active.LoadOrStore(guest, nil); !active {
+			go func() {
+				defer l.active.Delete(guest)
+				l.transfer(ctx, guest)
+			}()
 		}
-		err := l.send(ctx, guest, b)
-		if ctx.Err() != nil || errors.Is(err, errNotMine) {
+	}
+}
+
+// pending returns the backup of a guest that this host has to send, or nil.
+func (l *line) pending(guest string) *backupplan.Backup {
+	a, exists := l.p.Node.Guest(guest)
+	if !exists {
+		return nil
+	}
+	r := l.record(l.to, guest)
+	if b := r.Next(l.p.Backups.State(&a).Planned); b != nil && l.mine(guest, b) {
+		return b
+	}
+	return nil
+}
+
+// transfer sends a guest's pending backup, and retries with backoff.
+func (l *line) transfer(ctx context.Context, guest string) {
+	for retry := (wait{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer() {
+		b := l.pending(guest)
+		if b == nil || !slices.Contains(l.guests(l.to), guest) {
 			return
 		}
-		if err == nil {
-			delete(l.waits, guest)
-			continue
+		err := l.send(ctx, guest, b)
+		if err == nil || ctx.Err() != nil || errors.Is(err, errNotMine) {
+			return
 		}
-		pause := min(max(2*l.waits[guest].pause, pauseMin), pauseMax)
-		l.waits[guest] = wait{time.Now().Add(pause), pause}
 		l.fail(ctx, guest, b, err)
 	}
 }
@@ -200,6 +224,7 @@ func (l *line) send(ctx context.Context, guest string, b *backupplan.Backup) err
 		return gone(err)
 	}
 	defer dir.Close()
+	var busy time.Duration
 	for number := b.Number; ; {
 		if !l.mine(guest, b) {
 			return errNotMine
@@ -213,8 +238,13 @@ func (l *line) send(ctx context.Context, guest string, b *backupplan.Backup) err
 			return err
 		}
 		a, err := l.ask(ctx, "offer", offer)
-		switch {
-		case err != nil || a.Busy:
+		if a.Busy { // a large copy takes hours to inspect: leave the line to the other guests
+			throttle.Sleep(ctx, busy)
+			busy = min(2*busy+requestGap, turnTime)
+			continue
+		}
+		switch busy = 0; {
+		case err != nil:
 		case a.Has >= number:
 			if err = l.arrived(ctx, guest, b, number, a.Newest); err == nil && number == b.Number {
 				return nil
@@ -238,8 +268,9 @@ func (l *line) mine(guest string, b *backupplan.Backup) bool {
 // arrived tells the cluster of a whole copy, which is b or one before it.
 func (l *line) arrived(ctx context.Context, guest string, b *backupplan.Backup, number int, newest time.Time) error {
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
+	a, _ := l.p.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
-		if *r = (site.Record{Since: r.Since, Time: newest, Sending: b}); number == b.Number {
+		if *r = (site.Record{Since: r.Since, Created: a.Created, Time: newest, Sending: b}); number == b.Number {
 			r.Sending, r.Done = nil, b.At
 		}
 	})

@@ -1,11 +1,13 @@
 // Package sites sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), partly from what is here
-// already (seeds.go), and has guests restored from them (takeover.go). Package site decides.
+// already (seeds.go), and has guests restored from them (takeover.go). A heartbeat (heartbeat.go) keeps a site that was taken over from
+// booting its guests (boot.go). Package site decides.
 //
 // Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
 // that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
 package sites
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -63,13 +65,14 @@ type Sites struct {
 
 	mu        sync.Mutex
 	tended    map[string]bool // sites for which a task runs
+	contacts  map[string]*contact
 	depots    map[string]*depot
 	takeovers map[string][]site.Taken
 }
 
 // New makes Sites.
 func New(p Parts) *Sites {
-	return &Sites{p: p, tended: map[string]bool{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
+	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
 }
 
 func refuse(format string, a ...any) error {
@@ -107,6 +110,13 @@ func (s *Sites) Status(now time.Time) []site.Status {
 		records := map[string]site.Record{}
 		for _, guest := range s.guests(&t) {
 			records[guest] = s.record(&t, guest)
+		}
+		for _, guest := range s.recorded(&t) { // a guest that is no longer sent can still run twice
+			if r := s.record(&t, guest); r.TakenOver || r.Unchecked {
+				if a, exists := s.p.Node.Guest(guest); exists && s.covers(&t, &a) {
+					records[guest] = r
+				}
+			}
 		}
 		st := t.Status(records, now)
 		if !t.TakenOver.IsZero() {
@@ -152,15 +162,20 @@ func (s *Sites) record(t *site.Site, guest string) site.Record {
 
 // update changes the record of a guest, unless its site was changed meanwhile.
 func (s *Sites) update(ctx context.Context, t *site.Site, guest string, change func(*site.Record)) error {
-	d := s.p.Node.Document(site.RecordKind, t.RecordName(guest))
-	r := t.Record(d)
-	before := r
-	if change(&r); reflect.DeepEqual(before, r) || !s.stands(t) {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	return s.p.Node.Post(ctx, d, r, "")
+	for {
+		d := s.p.Node.Document(site.RecordKind, t.RecordName(guest))
+		r := t.Record(d)
+		before := r
+		if change(&r); reflect.DeepEqual(before, r) || !s.stands(t) {
+			return nil
+		}
+		// Retry only after a concurrent change.
+		if err := s.p.Node.Post(ctx, d, r, ""); err == nil || s.p.Node.Document(d.Kind, d.Name).Version == d.Version {
+			return err
+		}
+	}
 }
 
 func (s *Sites) forget(ctx context.Context, t *site.Site, guest string) error {
@@ -182,7 +197,7 @@ func (s *Sites) Run(ctx context.Context) {
 			s.tended[t.Name] = true
 			s.mu.Unlock()
 			if idle {
-				s.p.Tasks.Begin(func() { _, _ = tasks.UnlessHung(ctx, func() (any, error) { s.tend(ctx, &t); return nil, nil }) })
+				s.p.Tasks.Begin(func() { s.tend(ctx, &t) })
 			}
 		}
 	}
@@ -190,17 +205,28 @@ func (s *Sites) Run(ctx context.Context) {
 
 // tend works for a site until somebody changes it.
 func (s *Sites) tend(ctx context.Context, t *site.Site) {
-	work := func() { s.sweep(ctx, t) }
+	ctx, cancel := context.WithCancel(ctx)
+	repeat := func(work func()) {
+		go func() { // not waited for: a file server that hangs must not block the heartbeat of the new settings
+			for more := true; more; more = throttle.Sleep(ctx, lookEvery) {
+				if s.p.Node.Current() {
+					work()
+				}
+			}
+		}()
+	}
 	if t.To != nil {
-		l := newLine(s, t)
+		l, h := newLine(s, t), heartbeat{line: newLine(s, t)}
 		defer l.http.CloseIdleConnections()
-		work = func() { l.round(ctx) }
+		repeat(func() { h.tick(ctx) })
+		repeat(func() { l.round(ctx) })
+	} else {
+		repeat(func() { s.sweep(ctx, t) })
 	}
-	for s.stands(t) && throttle.Sleep(ctx, lookEvery) {
-		if s.p.Node.Current() {
-			work()
-		}
+	for more := true; more; {
+		more = throttle.Sleep(ctx, lookEvery) && s.stands(t)
 	}
+	cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.tended, t.Name)
@@ -303,7 +329,7 @@ func (s *Sites) Send(ctx context.Context, set site.Settings, token, operator str
 	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
 		t.Since = old.Since
 	}
-	if err := newLine(s, &t).greet(ctx); err != nil {
+	if _, err := newLine(s, &t).greet(ctx, Greeting{}); err != nil {
 		return refuse("%w", err)
 	}
 	return s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": set})
@@ -318,7 +344,7 @@ func (s *Sites) Revoke(ctx context.Context, name, operator string) error {
 	if t.From == nil {
 		return refuse("copies are sent to %s, and it is that site which revokes its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
 	}
-	t.Secret = ""
+	t.Secret, t.RevokedSecret = "", cmp.Or(t.Secret, t.RevokedSecret)
 	return s.change(ctx, name, &t, operator, "revoke-site", map[string]any{})
 }
 

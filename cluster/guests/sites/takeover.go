@@ -3,6 +3,7 @@ package sites
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -45,7 +47,10 @@ func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before t
 				}
 			}
 			for _, guest := range guests {
-				if len(only) == 0 || slices.Contains(only, guest) {
+				if r := s.record(t, guest); len(only) == 0 && r.DeletedBy(before) {
+					why := fmt.Sprintf("%s reported it deleted at %s; --guest %s takes it over anyway", t.Name, restorepoint.FormatTime(r.Deleted), guest)
+					steps = append(steps, Step{Taken: site.Taken{Guest: guest, Deleted: true, Error: why}})
+				} else if len(only) == 0 || slices.Contains(only, guest) {
 					steps = append(steps, s.step(ctx, t, guest, before))
 				}
 			}

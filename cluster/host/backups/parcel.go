@@ -48,7 +48,8 @@ type Piece struct {
 // File is the name of an image in its folder.
 func (p Parcel) File(i Piece) string { return imageName(p.Guest+"-"+i.Disk, p.Number) }
 
-func (i Piece) waiting() string { return incoming + "/" + i.Sum }
+// waiting is the path of an image in transit. Disks with equal content have equal sums.
+func (i Piece) waiting() string { return incoming + "/" + i.Sum + "." + i.Disk }
 
 func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
 
@@ -101,7 +102,7 @@ func (p Parcel) Check() error {
 			return errors.New("the sum of an image is a SHA-256 in hexadecimal digits")
 		case i.Bytes < ClusterBytes || i.Bytes > 2*MaxBytes:
 			return fmt.Errorf("an image has %d KiB to %d TiB", ClusterBytes>>10, 2*MaxBytes>>40)
-		case slices.ContainsFunc(p.Images[:k], func(o Piece) bool { return o.Disk == i.Disk || o.Sum == i.Sum }):
+		case slices.ContainsFunc(p.Images[:k], func(o Piece) bool { return o.Disk == i.Disk }):
 			return errors.New("the backup names an image twice")
 		}
 	}
@@ -176,6 +177,7 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 			return nil, errOther(p.File(i))
 		} else if !named {
 			have = 0
+			_ = f.Dir.Rename(incoming+"/"+i.Sum, i.waiting()) // resumes a transfer that 0.3.0 began, if there is one
 			if info, err := f.Dir.Lstat(i.waiting()); err == nil {
 				have = min(info.Size(), i.Bytes)
 			}
@@ -217,7 +219,7 @@ func (f Folders) keepOnly(images []Piece) error {
 	}
 	all, err := fs.ReadDir(f.Dir.FS(), incoming)
 	for _, e := range all {
-		if !slices.ContainsFunc(images, func(i Piece) bool { return i.Sum == e.Name() }) {
+		if !slices.ContainsFunc(images, func(i Piece) bool { return i.waiting() == incoming+"/"+e.Name() }) {
 			err = errors.Join(err, f.Dir.Remove(incoming+"/"+e.Name()))
 		}
 	}
@@ -226,8 +228,11 @@ func (f Folders) keepOnly(images []Piece) error {
 
 // Append makes the next bytes of an image durable. It takes nothing but what is missing, and that in order.
 func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
-	k := slices.IndexFunc(d.Images, func(i Piece) bool { return i.Sum == sum })
-	if k < 0 || k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
+	k := 0
+	for k < len(d.Have) && (d.Images[k].Sum != sum || d.Have[k] == d.Images[k].Bytes) { // images with equal sums arrive one after the other
+		k++
+	}
+	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
 		return errors.New("these are not the bytes that are missing next")
 	}
 	file, err := f.Dir.OpenFile(d.Images[k].waiting(), os.O_WRONLY|os.O_CREATE, 0o600)

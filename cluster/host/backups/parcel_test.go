@@ -154,3 +154,25 @@ func TestTheFormOfAParcel(t *testing.T) {
 		}
 	}
 }
+
+func TestEqualDisksArrive(t *testing.T) {
+	p := post{T: t, from: t.TempDir()}
+	p.to = Folders{Dir: p.open(t.TempDir()), Owner: Owner{Guest: "g"}}
+	disk := make([]byte, ClusterBytes)
+	backup(t, p.from, []string{"g-disk0", "g-disk1"}, [][]byte{disk, disk}, func(s *Set) {
+		for _, d := range s.disks {
+			d.writer.about = `{"backup":"x"}`
+		}
+		s.date(time.Now())
+	})
+	parcel, err := Pack(p.open(p.from), "g", 1)
+	p.gives(cmp.Or(err, parcel.Check()), "", 0)
+	first := parcel.Images[0]
+	data, err := os.ReadFile(filepath.Join(p.from, parcel.File(first)))
+	// Version 0.3.0 has received the first bytes, under the name that it used.
+	p.gives(cmp.Or(err, p.to.Dir.Mkdir(incoming, 0o700), p.to.Dir.WriteFile(incoming+"/"+first.Sum, data[:100], 0o600)), "", 0)
+	d, err := p.to.Expect(t.Context(), parcel)
+	p.gives(err, "", 0)
+	p.gives(cmp.Or(p.to.Append(d, first.Sum, 100, data[100:]), p.to.Append(d, first.Sum, 0, data)), "", 0)
+	p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d)), "", 1)
+}

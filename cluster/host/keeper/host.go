@@ -7,7 +7,7 @@
 //	assignment, marks, processes -> plan.Decide -> a process is started or ended, a command is proposed
 //
 // The daemon makes a Host, tells it of applied entries (Changed) and passes on operators' orders. For what neither this host's log nor its disks
-// say, a Host asks the daemon back in two places only: Outlook and IsUp. It decides nothing about who runs a guest.
+// say, a Host asks the daemon back in three places only: Outlook, IsUp and BootHold. It decides nothing about who runs a guest.
 package keeper
 
 import (
@@ -48,6 +48,8 @@ type Parts struct {
 	Outlook func(pact.Assignment) Outlook
 	// IsUp asks the host on which a guest runs whether the guest has booted. watched is for how long it has been seen to run.
 	IsUp func(a pact.Assignment, watched time.Duration) bool
+	// BootHold returns why a guest must not boot or resume yet, or "". It does not block, and a failover never calls it.
+	BootHold func(pact.Assignment) string
 }
 
 // Outlook is what this host can't tell of a guest by its own log and disks.

@@ -376,6 +376,10 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	v.Image = k.image(a) // after the processes: one that has ended has left its image by now
 	v.Image.Unread = v.Image.Unread || lent
 	p := plan.Decide(v)
+	if p.Boots() {
+		v.Waits = k.host.BootHold(a)
+		p = plan.Decide(v)
+	}
 	if p.Left {
 		k.order = nil
 	}

@@ -94,6 +94,9 @@ type Copy struct {
 	Error   string `json:"error,omitempty"` // of the last attempt
 	// TakenOver says that the other site has refused it, because it runs the guests.
 	TakenOver bool `json:"taken_over,omitempty"`
+	// Unchecked says that the guest booted although the other site could not be asked whether it has taken over.
+	Unchecked bool `json:"unchecked,omitempty"`
+	Deleted   bool `json:"deleted,omitempty"` // the sender has deleted the guest
 }
 
 // Taken is a guest in a takeover.
@@ -104,6 +107,8 @@ type Taken struct {
 	Done     bool     `json:"done,omitempty"`
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Deleted says that it is left out because the sender has deleted it, which is not a failure.
+	Deleted bool `json:"deleted,omitempty"`
 }
 
 // Status puts a site and the records of its guests together.
@@ -115,6 +120,7 @@ func (s *Site) Status(records map[string]Record, now time.Time) Status {
 	for _, guest := range slices.Sorted(maps.Keys(records)) {
 		r := records[guest]
 		c := Copy{Guest: guest, Time: r.Time, Overdue: late(r.Time), Sending: r.Sending != nil, Bytes: r.Bytes, OfBytes: r.OfBytes, Error: r.Error, TakenOver: r.TakenOver}
+		c.Unchecked, c.Deleted = r.Unchecked, !r.Deleted.IsZero()
 		if r.Time.IsZero() {
 			c.Overdue = late(s.Since)
 		}

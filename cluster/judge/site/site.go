@@ -39,6 +39,8 @@ type Site struct {
 	Since time.Time `json:"since"` // records of another time are those of an earlier site of the name
 	// Secret is the Credential with To. With From it is the hash of that; empty: it was revoked. No answer and no event has it.
 	Secret string `json:"secret,omitempty"`
+	// RevokedSecret is the hash of the revoked token, whose holder is still told of a takeover.
+	RevokedSecret string `json:"revoked_secret,omitempty"`
 	// TakenOver is when its guests were taken over here.
 	TakenOver time.Time `json:"taken_over,omitzero"`
 }
@@ -132,6 +134,8 @@ type Record struct {
 	Since time.Time `json:"since"`         // of the site
 	Time  time.Time `json:"time,omitzero"` // the moment that the newest whole copy holds
 	Error string    `json:"error,omitempty"`
+	// Deleted is when the receiver learned that the sender has deleted the guest.
+	Deleted time.Time `json:"deleted,omitzero"`
 
 	// All that follows is the sender's. Sending is the backup under way, and Done the moment of the last one that needs no further attempt.
 	Sending *backupplan.Backup `json:"sending,omitempty"`
@@ -141,6 +145,10 @@ type Record struct {
 	OfBytes int64 `json:"of_bytes,omitempty"`
 	// TakenOver says that the other site refuses copies, because it runs the guests.
 	TakenOver bool `json:"taken_over,omitempty"`
+	// Unchecked says that the guest booted without a reply from the other site, and that none has come since.
+	Unchecked bool `json:"unchecked,omitempty"`
+	// Created identifies the guest that was sent, among guests of the same name.
+	Created uint64 `json:"created,omitempty"`
 }
 
 // RecordName is that of the document of a guest's copy.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 var now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
@@ -83,5 +84,33 @@ func TestSettings(t *testing.T) {
 		if err := s.Complete(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func TestDecideBoot(t *testing.T) {
+	for name, c := range map[string]struct {
+		record Record
+		reply  Reply
+		waited time.Duration
+		want   Boot
+	}{
+		"the host has just started":            {Record{}, NoReply, 0, BootDelayed},
+		"the site stands by":                   {Record{}, StandingBy, 0, BootAllowed},
+		"the site is unreachable":              {Record{}, NoReply, BootWait, BootUnchecked},
+		"a takeover that is not recorded yet":  {Record{}, HasTakenOver, time.Hour, BootBlocked},
+		"unreachable after a takeover":         {Record{TakenOver: true}, NoReply, time.Hour, BootBlocked},
+		"another host has heard of a takeover": {Record{TakenOver: true}, StandingBy, time.Hour, BootBlocked},
+	} {
+		if got := DecideBoot(c.record, c.reply, c.waited); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestTheNewerCopyGetsAMACAddress(t *testing.T) {
+	card := func(mac, bridge string) []pact.NetSpec { return []pact.NetSpec{{MAC: mac, Bridge: bridge}} }
+	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan")}, {"ehr2", ago(1), card("0a", "lan")}, {"lab", ago(5), card("0a", "dmz")}})
+	if len(got) != 1 || !strings.HasPrefix(got["ehr"], "ehr2 has the same MAC") {
+		t.Error(got)
 	}
 }

@@ -33,6 +33,12 @@ func (t Status) Words(c Copy) string {
 		return "the site's token is revoked"
 	}
 	var said []string
+	if c.Deleted {
+		said = append(said, "the guest was deleted at "+t.Name)
+	}
+	if c.Unchecked {
+		said = append(said, "booted without a reply from "+t.Name)
+	}
 	if c.Overdue {
 		said = append(said, "too old")
 	}

@@ -18,9 +18,14 @@ func sites(all []site.Status) (found []alarms.Alarm) {
 		}
 		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.TakenOver }) {
 			found = append(found, raise(alarms.Alarm{Code: alarms.SiteTakenOver, Subject: t.Name},
-				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice", t.Name),
-				fmt.Sprintf("stop them here, then order `pollux site remove %s`", plain.Shell(t.Name))))
+				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice; those that are not running do not boot here", t.Name),
+				fmt.Sprintf("stop them at one of the sites with `pollux guest stop`, including those that wait to boot, then order `pollux site remove %s`", plain.Shell(t.Name))))
 			continue
+		}
+		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.Unchecked }) {
+			found = append(found, raise(alarms.Alarm{Code: alarms.SiteUnchecked, Subject: t.Name},
+				fmt.Sprintf("guests booted without a reply from the site %s: if it has taken them over, they run twice", t.Name),
+				"check `pollux site list` at that site, and restore the link or the token"))
 		}
 		if t.Empty {
 			found = append(found, raise(alarms.Alarm{Code: alarms.SiteCopyOld, Subject: t.Name}, "there is no copy of any guest "+where, remedy))

@@ -30,7 +30,7 @@ type View struct {
 	Ending bool
 	// Bye says that this host, which shuts down, gives up its replicas as well.
 	Bye bool
-	// Waits says for which guests this one waits before it starts; "": for none.
+	// Waits says what the guest waits for before it starts: other guests, or another site; "": nothing.
 	Waits string
 	// Resumes says that, of the hosts with a suspended guest's memory, this one is to resume it.
 	Resumes bool
@@ -105,6 +105,9 @@ type Steps struct {
 	// Blocked says why a guest that should run can't be started here; "" where that is not the question.
 	Blocked string
 }
+
+// Boots reports whether the steps begin a cold boot or a resume.
+func (p Steps) Boots() bool { return p.Spawn && (p.Cold || p.Resumes != 0) }
 
 func (v View) lives(p pact.Party) bool {
 	return slices.ContainsFunc(v.Processes, func(o Process) bool { return o.Party == p })

@@ -1,0 +1,41 @@
+package site
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Candidate is a guest that a takeover could restore.
+type Candidate struct {
+	Guest string
+	Time  time.Time      // of its copy
+	Nets  []pact.NetSpec // on this site's bridges
+}
+
+// Conflicts returns, by guest, why candidates can't run beside the others. Of two with the same MAC address on a bridge, the newer copy wins.
+func Conflicts(all []Candidate) map[string]string {
+	address := func(n pact.NetSpec) string { return strings.ToLower(n.MAC) + " on " + n.Bridge }
+	newestFirst := func(a, b Candidate) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Guest, b.Guest)) }
+	owners, conflicts := map[string]string{}, map[string]string{}
+	for _, c := range slices.SortedFunc(slices.Values(all), newestFirst) {
+		if i := slices.IndexFunc(c.Nets, func(n pact.NetSpec) bool { return owners[address(n)] != "" }); i >= 0 {
+			taken := address(c.Nets[i])
+			conflicts[c.Guest] = fmt.Sprintf("%s has the same MAC address %s, and a copy that is at least as new: choose with --guest", owners[taken], taken)
+			continue
+		}
+		for _, n := range c.Nets {
+			owners[address(n)] = c.Guest
+		}
+	}
+	return conflicts
+}
+
+// DeletedBy reports whether the sender had deleted the guest at time t. A zero t means now.
+func (r *Record) DeletedBy(t time.Time) bool {
+	return !r.Deleted.IsZero() && (t.IsZero() || r.Deleted.Before(t))
+}

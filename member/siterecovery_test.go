@@ -1,0 +1,118 @@
+package member
+
+import (
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// plansGuest starts a guest with a backup plan. Its backups hold the returned random data.
+func (s loneSite) plansGuest(name string, size, fullEvery int) []byte {
+	s.t.Helper()
+	guest, disk := spec(), make([]byte, size)
+	rand.Read(disk)
+	guest.Hosts, guest.Disks[0].SizeBytes = []string{s.cfg.Name}, uint64(size)
+	s.make(name, guest, runsOn(s.cfg.Name))
+	s.ok(nil, os.WriteFile(filepath.Join(s.plans, backupHolds+name), disk, 0o600))
+	plan := console.BackupPlan{Directory: s.plans, When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04"), Keep: 9, FullEvery: fullEvery}
+	s.ok(s.client.SetBackupPlan(s.t.Context(), name, console.SetBackupPlanRequest{BackupPlan: plan}))
+	return disk
+}
+
+func (s loneSite) runsPlan(guest string) {
+	s.t.Helper()
+	s.ok(s.client.RunBackupPlan(s.t.Context(), guest, console.BackupOrder{}))
+}
+
+func (s loneSite) losesPower() {
+	s.stop()
+	killAll(s.machine)
+}
+
+func (s loneSite) dryRun(r console.SiteTakeoverRequest) site.Taken {
+	s.t.Helper()
+	r.DryRun = true
+	plan, err := s.client.TakeOverSite(s.t.Context(), "north", r)
+	s.ok(nil, err)
+	return plan.Guests[0]
+}
+
+func hasArrived(c site.Copy) bool { return !c.Time.IsZero() }
+
+// The second site has two hosts, and revokes the token before it takes over.
+func TestAReturningSiteDoesNotBootGuestsThatWereTakenOver(t *testing.T) {
+	t.Parallel()
+	ctx, north, south := t.Context(), newLoneSite(t, "a"), newLoneSite(t, "c")
+	joinAs(t, south.machine, "d", "host").catchesUp()
+	north.plansGuest("g", 1<<16, 1)
+	north.sendsTo(south, "north", console.SiteFrom{})
+	north.runsPlan("g")
+	north.copyOf("g", "it was sent", hasArrived)
+	before := north.finds("g", "it runs", runsOn("a")).Assignment.Primary
+	north.losesPower()
+
+	south.ok(south.client.RevokeSite(ctx, "north", console.SiteOrder{}))
+	taken, err := south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"})
+	if err != nil || !strings.Contains(strings.Join(taken.Guests[0].Warnings, " "), "no backup plan") {
+		t.Fatalf("%+v, %v", taken, err)
+	}
+	north.start()
+	south.finds("g", "it has a replica", protectedBy("c", "d"))
+	north.siteAlarm(alarms.SiteTakenOver, "do not boot here")
+	held := north.finds("g", "its status says why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
+	if held.Assignment.Primary != before {
+		t.Errorf("the guest has booted: %+v", held.Assignment)
+	}
+	north.ok(north.client.RemoveSite(ctx, "there", console.SiteOrder{}))
+	north.finds("g", "it boots", func(g *console.Guest) bool { return g.State == "solo" })
+}
+
+func TestGuestsBootWithAnAlarmIfTheOtherSiteIsUnreachable(t *testing.T) {
+	t.Parallel()
+	north, south := newLoneSite(t, "a"), newLoneSite(t, "c")
+	north.plansGuest("g", 1<<16, 1)
+	line := north.sendsTo(south, "north", console.SiteFrom{})
+	north.losesPower()
+	line.left.Store(0)
+	north.start()
+	north.finds("g", "it waits", func(g *console.Guest) bool { return strings.Contains(g.Detail, "for the site there") })
+	north.siteAlarm(alarms.SiteUnchecked, "without a reply")
+	north.finds("g", "it boots", func(g *console.Guest) bool { return g.State == "solo" })
+	line.left.Store(1 << 40)
+	north.ok(north.client.SetSite(t.Context(), console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", MaxAgeSeconds: 999, To: &console.SiteTo{Address: line.address}}}))
+	north.copyOf("g", "the site has replied", func(c site.Copy) bool { return !c.Unchecked })
+}
+
+func TestASmallCopyOvertakesALargeOneAndADeletedGuestIsLeftOut(t *testing.T) {
+	t.Parallel()
+	ctx, north, south := t.Context(), newLoneSite(t, "a"), newLoneSite(t, "c")
+	north.plansGuest("g", 1<<16, 1)
+	north.plansGuest("large", 32<<20, 1)
+	to := console.SiteTo{Address: north.sendsTo(south, "north", console.SiteFrom{}).address, RateBytes: 1 << 20}
+	north.ok(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", To: &to}}))
+	north.runsPlan("large")
+	north.copyOf("large", "it is being sent", func(c site.Copy) bool { return c.Sending })
+	north.runsPlan("g")
+	north.copyOf("g", "it was sent", hasArrived)
+	north.copyOf("large", "it is still being sent", func(c site.Copy) bool { return c.Sending })
+
+	existed := time.Now()
+	north.halts("g")
+	north.ok(north.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))
+	south.copyOf("g", "the deletion is known", func(c site.Copy) bool { return c.Deleted })
+	if g := south.dryRun(console.SiteTakeoverRequest{}); !g.Deleted || g.Waits() {
+		t.Errorf("%+v", g)
+	}
+	for _, r := range []console.SiteTakeoverRequest{{Guests: []string{"g"}}, {Before: existed}} {
+		if g := south.dryRun(r); !g.Waits() {
+			t.Errorf("%+v: %+v", r, g)
+		}
+	}
+}
