@@ -69,7 +69,7 @@ func (s *Server) takeOverSite(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	steps := s.planTakeover(r, q, found)
+	steps := s.planTakeover(r, &t, q, found)
 	answer := console.SiteTakeover{Guests: []site.Taken{}}
 	for _, step := range steps {
 		answer.Guests = append(answer.Guests, step.Taken)
@@ -87,11 +87,16 @@ func (s *Server) takeOverSite(r *http.Request) (any, error) {
 	case q.Confirm != t.Name:
 		return nil, console.Errorf(console.CodeNeedsConfirmation, "guests that run at both sites make two truths: confirm with the site's name that %s is off", t.Name)
 	}
+	for _, step := range steps {
+		if step.Waits() && step.Older && !slices.Contains(q.AcceptOlder, step.Guest) {
+			return nil, console.Errorf(console.CodeNeedsConfirmation, "%s: %s. Repeat the takeover and accept the older copy (accept_older)", step.Guest, step.Warnings[0])
+		}
+	}
 	return answer, all.TakeOver(r.Context(), t, steps, q.Operator)
 }
 
 // planTakeover plans a restore for each step, and puts them in the order in which their guests start.
-func (s *Server) planTakeover(r *http.Request, q console.SiteTakeoverRequest, found []sites.Step) (steps []sites.Step) {
+func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sites.Step) (steps []sites.Step) {
 	after, byName := map[string][]string{}, map[string]sites.Step{}
 	var candidates []site.Candidate
 	for _, step := range found {
@@ -99,12 +104,12 @@ func (s *Server) planTakeover(r *http.Request, q console.SiteTakeoverRequest, fo
 		if step.Error == "" {
 			p, warnings, err := s.planTaken(r, q, step.From)
 			if err != nil {
-				step.Error = err.Error()
+				step.Error = s.d.Guests().Sites.Explain(r.Context(), t, step, err.Error())
 			} else {
 				after[step.Guest] = p.Found.Description.Spec.StartAfter
 				candidates = append(candidates, site.Candidate{Guest: step.Guest, Time: step.Time, Nets: p.Spec.Nets})
 				warnings = append(warnings, fmt.Sprintf("it has no backup plan here: set one with `pollux backup plan set %s`", plain.Shell(step.Guest)))
-				step.Job, step.Warnings, step.Begin = p.ID, warnings, func(ctx context.Context) error { return s.beginTaken(ctx, p) }
+				step.Job, step.Warnings, step.Begin = p.ID, append(step.Warnings, warnings...), func(ctx context.Context) error { return s.beginTaken(ctx, p) }
 			}
 		}
 		byName[step.Guest] = step

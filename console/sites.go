@@ -47,6 +47,8 @@ type SiteTakeoverRequest struct {
 	Guests  []string          `json:"guests,omitempty"` // empty: all
 	// Before leaves out the copies that have arrived since.
 	Before time.Time `json:"before,omitzero"`
+	// AcceptOlder names the guests that may be restored from an older copy because a newer one is damaged. A dry run marks them.
+	AcceptOlder []string `json:"accept_older,omitempty"`
 	// Confirm is the site's name: the operator's word that it is off.
 	Confirm  string `json:"confirm,omitempty"`
 	Operator string `json:"operator,omitempty"`

@@ -1,14 +1,17 @@
 package member
 
 import (
+	"bytes"
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -64,7 +67,7 @@ func TestAReturningSiteDoesNotBootGuestsThatWereTakenOver(t *testing.T) {
 		t.Fatalf("%+v, %v", taken, err)
 	}
 	north.start()
-	south.finds("g", "it has a replica", protectedBy("c", "d"))
+	south.finds("g", "it has a replica", func(g *console.Guest) bool { return g.Replica == "d" })
 	north.siteAlarm(alarms.SiteTakenOver, "do not boot here")
 	held := north.finds("g", "its status says why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
 	if held.Assignment.Primary != before {
@@ -115,4 +118,70 @@ func TestASmallCopyOvertakesALargeOneAndADeletedGuestIsLeftOut(t *testing.T) {
 			t.Errorf("%+v: %+v", r, g)
 		}
 	}
+}
+
+// listsCopies waits until the site copies among g's restore points have these states, oldest first.
+func (s loneSite) listsCopies(want ...restorepoint.Status) {
+	s.t.Helper()
+	s.eventually("the copies are listed", func() bool {
+		list, err := s.client.RestorePoints(s.t.Context(), "g")
+		if err != nil {
+			return false
+		}
+		copies := slices.DeleteFunc(list.Points, func(p restorepoint.Point) bool { return p.Kind != restorepoint.SiteCopy })
+		return slices.EqualFunc(copies, want, func(p restorepoint.Point, status restorepoint.Status) bool { return p.Status == status })
+	})
+}
+
+// corrupts flips a byte of the disk's data in an image.
+func (s loneSite) corrupts(image string, disk []byte) {
+	s.t.Helper()
+	data, err := os.ReadFile(image)
+	s.ok(nil, err)
+	data[bytes.Index(data, disk[:64])]++
+	s.ok(nil, os.WriteFile(image, data, 0o600))
+}
+
+func TestDamageAtTheSecondSite(t *testing.T) {
+	t.Parallel()
+	const good, damaged, remote = restorepoint.Good, restorepoint.Damaged, restorepoint.Remote
+	ctx, north, south := t.Context(), newLoneSite(t, "a"), newLoneSite(t, "c")
+	disk := north.plansGuest("g", 1<<16, 1)
+	line := north.sendsTo(south, "north", console.SiteFrom{})
+	var images []string
+	for n := 1; n <= 3; n++ {
+		north.runsPlan("g")
+		images = append(images, south.gets("north", n))
+		north.listsCopies(slices.Repeat([]restorepoint.Status{remote}, n)...)
+	}
+
+	// The first two series have expired. Reading back the third finds damage, so the second stays.
+	south.stop()
+	south.corrupts(images[2], disk)
+	for _, image := range images {
+		south.ok(nil, os.Chtimes(image, time.Time{}, time.Now().Add(-2*site.DefaultKeep)))
+	}
+	south.start()
+	south.listsCopies(good, damaged)
+
+	// The next heartbeat, brought forward by a change of settings, has the sender begin a new series.
+	north.ok(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", MaxAgeSeconds: 999, To: &console.SiteTo{Address: line.address}}}))
+	north.listsCopies(remote, damaged, remote)
+
+	south.corrupts(south.gets("north", 3), disk)
+	order := console.SiteTakeoverRequest{Confirm: "north"}
+	south.ok(south.client.TakeOverSite(ctx, "north", order))
+	south.eventually("the failed takeover names the good copy", func() bool {
+		all, err := south.client.Sites(ctx)
+		return err == nil && strings.Contains(all[0].Takeover[0].Error, "newest good copy is g.0002.")
+	})
+	if g := south.dryRun(order); !g.Older || !strings.Contains(g.Warnings[0], "newer copy g.0004.") {
+		t.Errorf("%+v", g)
+	}
+	says(t, "an older copy", second(south.client.TakeOverSite(ctx, "north", order)), console.CodeNeedsConfirmation, "is damaged")
+	order.AcceptOlder = []string{"g"}
+	south.ok(south.client.TakeOverSite(ctx, "north", order))
+	south.finds("g", "it runs", runsOn("c"))
+	north.ok(north.client.RemoveSite(ctx, "there", console.SiteOrder{}))
+	north.listsCopies()
 }

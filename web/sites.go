@@ -89,7 +89,11 @@ var ofSites = about[console.Site]{
 	orders: []order[console.Site]{
 		{ID: "takeover", Title: "Take its guests over", Admin: true, Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, body: takeoverBody,
 			Notice: "The guests of %[1]s are restored from their newest copies and started here. By typing its name you confirm that %[1]s is off and stays off. Its copies are refused from then on.",
-			Fields: []field[console.Site]{{Name: "bridges", Label: "Bridges", Help: "For each bridge of the guests the one here, like lan=br0, with commas between them"}}},
+			Fields: []field[console.Site]{
+				{Name: "bridges", Label: "Bridges", Help: "For each bridge of the guests the one here, like lan=br0, with commas between them"},
+				{Name: "guests", Label: "Guests", Help: "Empty: all that the site has not deleted"},
+				{Name: "accept_older", Label: "Accept an older copy of", Help: "Guests whose newest copy is damaged, with commas between them"},
+			}},
 		{ID: "revoke", Title: "Revoke its token", Admin: true, Typed: true, gone: true, fits: func(t console.Site) bool { return deposits(t) && !t.Revoked },
 			Notice: "%[1]s can deposit no more copies. Those that are here stay, and can be taken over.", body: noSiteFields},
 		{ID: "remove", Title: "Remove", Admin: true, Typed: true, gone: true, method: http.MethodDelete,
@@ -110,7 +114,7 @@ func takeoverBody(_ console.Site, q url.Values) (map[string]any, error) {
 			return nil, console.Errorf(console.CodeInvalid, "%q is not like lan=br0. Nothing was done.", pair)
 		}
 	}
-	return map[string]any{"bridges": bridges, "confirm": q.Get("name")}, nil
+	return map[string]any{"bridges": bridges, "guests": split(q.Get("guests")), "accept_older": split(q.Get("accept_older")), "confirm": q.Get("name")}, nil
 }
 
 // lostSince tells what a takeover gives up.
@@ -128,7 +132,7 @@ func lostSince(answer json.RawMessage) string {
 		if g.Error != "" {
 			text += " (" + g.Error + ")"
 		}
-		said = append(said, text)
+		said = append(append(said, text), g.Warnings...)
 	}
 	return strings.Join(said, "; ")
 }

@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"context"
+
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/agents"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
@@ -14,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 )
 
 // Guests are the parts that carry out what operators order about guests.
@@ -57,7 +60,6 @@ func (d *Daemon) newGuests() (g Guests) {
 	}
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
-	g.Catalog.OnDamage = g.Backups.OnDamage
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records})
 	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Hosts = hosting.New(hosting.Parts{
@@ -75,8 +77,13 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)
 	g.Sites = sites.New(sites.Parts{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
-		Operators: d.operators, Records: d.records, Events: d.audit,
+		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog,
 	})
+	g.Catalog.AddSource(g.Sites.Locations)
+	g.Catalog.OnDamage = func(ctx context.Context, p restorepoint.Point) {
+		g.Sites.OnDamage(p)
+		g.Backups.OnDamage(ctx, p)
+	}
 	g.Faults = trials.NewFaults(d.node, d.operators, g.Orders)
 	g.Trials = trials.New(trials.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,

@@ -241,6 +241,11 @@ Guests that are here already stay as they are, so the same command again does wh
 			if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showTakeover(w, plan) }); err != nil {
 				return err
 			}
+			for _, g := range plan.Guests {
+				if g.Older { // the confirmation covers only the damage that was shown
+					r.AcceptOlder = append(r.AcceptOlder, g.Guest)
+				}
+			}
 			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host refuses, and says why
 				if r.Confirm, err = confirm(cmd, yes, "site", name, "what the guests have written since these times is lost, and "+name+" has to be off and stay off"); err != nil {
 					return err
@@ -262,7 +267,7 @@ Guests that are here already stay as they are, so the same command again does wh
 	}
 	f := cmd.Flags()
 	f.StringToStringVar(&r.Bridges, "bridge", nil, "which bridge here stands for one of the guests', like lan=br0; each needs one")
-	f.StringSliceVar(&r.Guests, "guest", nil, "only these guests (default: all)")
+	f.StringSliceVar(&r.Guests, "guest", nil, "only these guests (default: all that the site has not deleted)")
 	f.StringVar(&before, "before", "", "leave out copies that have arrived since this time, like 2026-12-24T18:00:00+01:00")
 	f.BoolVar(&yes, "yes", false, "confirm that the site is off")
 	wait.flags(cmd, &r.DryRun)

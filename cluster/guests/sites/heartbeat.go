@@ -20,9 +20,11 @@ const heartbeatEvery = time.Minute
 type Greeting struct {
 	// Exists says, for each guest that the sender has sent, whether it still has the guest.
 	Exists map[string]bool `json:"exists,omitempty"`
+	// List asks for the restore points that the receiver has of this guest.
+	List string `json:"list,omitempty"`
 }
 
-// heartbeat asks a site whether it has taken over: when the daemon starts, every minute, and when the greeting changes.
+// heartbeat asks a site whether it has taken over: when the daemon starts, every minute, after a transfer, and when the greeting changes.
 // It has its own connection, so transfers don't delay it.
 type heartbeat struct {
 	*line
@@ -30,9 +32,9 @@ type heartbeat struct {
 	next wait
 }
 
-func (h *heartbeat) tick(ctx context.Context) {
+func (h *heartbeat) tick(ctx context.Context, transferred bool) {
 	err := h.reportUnchecked(ctx)
-	if g := h.greeting(); time.Now().After(h.next.until) || !maps.Equal(g.Exists, h.sent.Exists) {
+	if g := h.greeting(); transferred || time.Now().After(h.next.until) || !maps.Equal(g.Exists, h.sent.Exists) {
 		h.sent = g
 		if err = errors.Join(err, h.beat(ctx, g)); err == nil {
 			h.next = wait{until: time.Now().Add(heartbeatEvery)}
@@ -58,7 +60,7 @@ func (h *heartbeat) greeting() Greeting {
 
 // beat sends one heartbeat and records the reply.
 func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
-	_, err := h.greet(ctx, g)
+	answer, err := h.greet(ctx, g)
 	reply, refusal := site.NoReply, turnedDown{}
 	if err == nil {
 		reply = site.StandingBy
@@ -84,7 +86,13 @@ func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 			return err
 		}
 	}
-	return nil
+	var errs []error
+	for guest := range g.Exists {
+		if version, told := answer.Versions[guest]; told && version != h.record(h.to, guest).Listed {
+			errs = append(errs, h.mirror(ctx, guest))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // reportUnchecked records the guests that booted without a reply, which raises the alarm.
@@ -123,6 +131,10 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 	if a.Refused != "" {
 		return a
 	}
+	a.Points, a.Versions = t.Received(s.p.Catalog.List(g.List)), map[string]string{}
+	for guest := range g.Exists {
+		a.Versions[guest] = site.Version(nil)
+	}
 	ctx, cancel := context.WithTimeout(ctx, turnTime) // guests may be waiting for the answer
 	defer cancel()
 	for _, guest := range s.recorded(t) {
@@ -130,6 +142,7 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 		if !known {
 			continue
 		}
+		a.Versions[guest] = site.Version(t.Received(s.p.Catalog.List(guest)))
 		// After a failure, the next heartbeat brings the same list.
 		_ = s.update(ctx, t, guest, func(r *site.Record) {
 			if exists {

@@ -10,17 +10,18 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/base/durable"
 	"github.com/pollux-ha/pollux/cluster/base/names"
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/plain"
 )
@@ -46,6 +47,9 @@ type Answer struct {
 	Seeded bool   `json:"seeded,omitempty"`
 	Made   int64  `json:"made,omitempty"`
 	Lacks  []bool `json:"lacks,omitempty"`
+	// Versions has the site.Version of each guest of a Greeting, and Points are those that its List asks for.
+	Versions map[string]string    `json:"versions,omitempty"`
+	Points   []restorepoint.Point `json:"points,omitempty"`
 	// Refused says why not. With Damaged it is of no use to send that backup again.
 	Refused   string `json:"refused,omitempty"`
 	Damaged   bool   `json:"damaged,omitempty"`
@@ -57,6 +61,8 @@ type depot struct {
 	heard time.Time // when the site last showed its token; guarded by Sites.mu
 	// inspections has, by guest, a channel that is closed when its delivery has been inspected. An inspection does not hold the turn.
 	inspections sync.Map
+	unpruned    sync.Map    // names of the guests whose retention is due
+	stale       atomic.Bool // a sweep is due early
 
 	turn     chan struct{}
 	used     int64                // bytes
@@ -160,7 +166,7 @@ func refused(err error) Answer {
 	if err == nil {
 		return Answer{}
 	}
-	return Answer{Refused: plain.Short(err.Error(), errorMax), Damaged: errors.Is(err, backups.ErrDamaged)}
+	return Answer{Refused: plain.Short(err.Error(), errorMax), Damaged: errors.Is(err, backups.ErrDamaged) || errors.Is(err, backups.ErrMismatch)}
 }
 
 // Greet says whether a site may deposit copies.
@@ -210,6 +216,9 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backups.Parcel) Answe
 	}
 	if err == nil && p.Number <= next.Has { // the cluster may not have heard of it yet
 		err = s.publish(ctx, t, p.Guest)
+		s.p.Catalog.Publish(ctx, p.Guest, filepath.Join(directory(t), p.Guest))
+	} else if refused(err).Damaged { // `pollux disk check` may have found it, unknown to the catalog
+		s.p.Catalog.Refresh(p.Guest)
 	}
 	if err != nil {
 		s.turnDown(ctx, t, p.Guest, err)
@@ -384,34 +393,18 @@ func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backups
 	})
 }
 
-// publish has all members know a guest's newest copy, and deletes those that are not kept any longer.
+// publish has all members know a guest's newest copy, and schedules the retention.
 func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 	return s.inFolders(t, guest, func(f backups.Folders) error {
 		held, err := f.Held(ctx)
 		if err != nil {
 			return err
 		}
-		var newest time.Time
-		arrivals := make([]site.Arrival, len(held))
-		for i, h := range held {
-			arrivals[i], newest = site.Arrival{Series: h.Folder, At: h.Arrived}, h.Time
-		}
-		if err := s.update(ctx, t, guest, func(r *site.Record) { r.Time = newest }); err != nil {
+		newest, _ := site.Select(held, time.Time{})
+		if err := s.update(ctx, t, guest, func(r *site.Record) { r.Time = newest.Time }); err != nil {
 			return fmt.Errorf("tell the cluster of the copy: %w", err)
 		}
-		for _, old := range site.Expired(arrivals, time.Duration(t.From.KeepSeconds)*time.Second, time.Now()) {
-			if t.Secret == "" || !t.TakenOver.IsZero() || !s.stands(t) { // somebody may need to go back
-				break
-			}
-			detail := map[string]any{"site": t.Name, "outcome": "deleting", "path": filepath.Join(directory(t), guest, old)}
-			err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail})
-			if err == nil {
-				err = f.Remove(old)
-			}
-			if err != nil { // which is no reason to refuse new ones
-				s.note(t, guest, "undeleted", map[string]any{"error": err.Error()})
-			}
-		}
+		s.depot(t.Name).unpruned.Store(guest, nil)
 		return nil
 	})
 }
@@ -423,7 +416,7 @@ func (s *Sites) sweep(ctx context.Context, t *site.Site) {
 		return
 	}
 	defer d.leave()
-	if time.Since(d.swept) < sweepEvery {
+	if !d.stale.Swap(false) && time.Since(d.swept) < sweepEvery {
 		return
 	}
 	d.swept = time.Now()

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,7 +35,7 @@ const (
 	// requestGap keeps a sender below what the API lets an address ask.
 	requestGap  = 25 * time.Millisecond
 	requestTime = 2 * time.Minute
-	answerMax   = 16 << 10
+	answerMax   = 4 << 20
 	// After a failure a guest waits for pauseMin, then twice as long each time, up to pauseMax.
 	pauseMin, pauseMax = time.Second, time.Minute
 	tellEvery          = 10 * time.Second
@@ -53,9 +54,10 @@ func (e turnedDown) Error() string { return "the other site refuses: " + e.Refus
 // line is this host's way to a site. Each guest's transfer has a goroutine, and they take turns request by request.
 type line struct {
 	*Sites
-	to     *site.Site
-	http   *http.Client
-	active sync.Map // names of the guests that have a goroutine
+	to      *site.Site
+	http    *http.Client
+	active  sync.Map    // names of the guests that have a goroutine
+	changed atomic.Bool // a transfer has ended since the last heartbeat
 
 	turn chan struct{} // held during a request, and guards free
 	free time.Time     // when the next request may leave
@@ -159,6 +161,7 @@ func (l *line) round(ctx context.Context) {
 			go func() {
 				defer l.active.Delete(guest)
 				l.transfer(ctx, guest)
+				l.changed.Store(true)
 			}()
 		}
 	}
@@ -209,6 +212,9 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 			r.Sending, r.Bytes, r.OfBytes = nil, 0, 0
 		}
 	})
+	if err == nil && refusal.Damaged {
+		err = l.renew(ctx, guest, func(last *backupplan.Backup) bool { return last.Directory == b.Directory })
+	}
 	if err != nil {
 		l.p.Log.Info("the cluster has not heard that a copy has failed", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
 	}
@@ -246,7 +252,7 @@ func (l *line) send(ctx context.Context, guest string, b *backupplan.Backup) err
 		switch busy = 0; {
 		case err != nil:
 		case a.Has >= number:
-			if err = l.arrived(ctx, guest, b, number, a.Newest); err == nil && number == b.Number {
+			if err = l.arrived(ctx, b, p, a.Newest); err == nil && number == b.Number {
 				return nil
 			}
 			number = min(a.Has, b.Number-1) + 1
@@ -266,11 +272,12 @@ func (l *line) mine(guest string, b *backupplan.Backup) bool {
 }
 
 // arrived tells the cluster of a whole copy, which is b or one before it.
-func (l *line) arrived(ctx context.Context, guest string, b *backupplan.Backup, number int, newest time.Time) error {
+func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backups.Parcel, newest time.Time) error {
+	guest, number := p.Guest, p.Number
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
 	a, _ := l.p.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
-		if *r = (site.Record{Since: r.Since, Created: a.Created, Time: newest, Sending: b}); number == b.Number {
+		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b}); number == b.Number {
 			r.Sending, r.Done = nil, b.At
 		}
 	})

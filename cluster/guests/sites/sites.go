@@ -1,6 +1,7 @@
 // Package sites sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), partly from what is here
 // already (seeds.go), and has guests restored from them (takeover.go). A heartbeat (heartbeat.go) keeps a site that was taken over from
-// booting its guests (boot.go). Package site decides.
+// booting its guests (boot.go). Both sites list the copies as restore points (points.go), and the receiver deletes old ones (retention.go).
+// Package site decides.
 //
 // Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
 // that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
@@ -26,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -53,6 +55,7 @@ type Parts struct {
 	Node      *consensus.Node
 	Gossip    *gossip.List
 	Backups   *backupjobs.Jobs
+	Catalog   *catalog.Catalog
 	DiskJobs  *restores.Desk
 	Operators *operators.Log
 	Records   *records.Recorder
@@ -218,10 +221,12 @@ func (s *Sites) tend(ctx context.Context, t *site.Site) {
 	if t.To != nil {
 		l, h := newLine(s, t), heartbeat{line: newLine(s, t)}
 		defer l.http.CloseIdleConnections()
-		repeat(func() { h.tick(ctx) })
+		repeat(func() { h.tick(ctx, l.changed.Swap(false)) })
 		repeat(func() { l.round(ctx) })
 	} else {
+		failed := map[string]time.Time{}
 		repeat(func() { s.sweep(ctx, t) })
+		repeat(func() { s.pruneDue(ctx, t, failed) })
 	}
 	for more := true; more; {
 		more = throttle.Sleep(ctx, lookEvery) && s.stands(t)
@@ -356,7 +361,7 @@ func (s *Sites) Remove(ctx context.Context, name, operator string) error {
 	}
 	for _, guest := range s.recorded(&t) {
 		if err == nil {
-			err = s.forget(ctx, &t, guest)
+			err = cmp.Or(s.listOffsite(ctx, &t, guest, nil), s.forget(ctx, &t, guest))
 		}
 	}
 	return err

@@ -28,6 +28,8 @@ type Step struct {
 	// Job is the ID of the restore on this host that Begin orders.
 	Job   string
 	Begin func(context.Context) error
+
+	before time.Time // the limit with which its copy was selected
 }
 
 // Steps finds the newest copy of each guest of a site, among those that had arrived before a time; zero: among all. only names guests; empty: all.
@@ -68,27 +70,45 @@ func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before t
 }
 
 func (s *Sites) step(ctx context.Context, t *site.Site, guest string, before time.Time) Step {
-	step := Step{Taken: site.Taken{Guest: guest}}
-	err := s.inFolders(t, guest, func(f backups.Folders) error {
-		held, err := f.Held(ctx)
-		if err != nil {
-			return err
-		}
-		for _, h := range slices.Backward(held) {
-			if before.IsZero() || h.Arrived.Before(before) {
-				step.Time, step.From = h.Time, restores.Origin{Guest: guest, Directory: filepath.Join(directory(t), guest, h.Folder), Backup: h.Number}
-				return nil
-			}
-		}
-		if len(held) > 0 {
-			return errors.New("no whole copy had arrived by then")
-		}
-		return errors.New("no whole copy has arrived")
-	})
-	if err != nil {
+	step := Step{Taken: site.Taken{Guest: guest}, before: before}
+	copies, err := s.copies(ctx, t, guest)
+	good, damaged := site.Select(copies, before)
+	switch {
+	case err != nil:
 		step.Error = err.Error()
+	case good.Folder != "":
+		step.Time, step.From = good.Time, restores.Origin{Guest: guest, Directory: filepath.Join(directory(t), guest, good.Folder), Backup: good.Number}
+		if step.Older = damaged.Folder != ""; step.Older {
+			step.Warnings = []string{fmt.Sprintf("the newer copy %s is damaged (%s), so %s is used", damaged.Label(), damaged.Damage, good.Label())}
+		}
+	case damaged.Folder != "":
+		step.Error = fmt.Sprintf("there is no whole copy: %s is damaged (%s)", damaged.Label(), damaged.Damage)
+	case len(copies) > 0:
+		step.Error = "no whole copy had arrived by then"
+	default:
+		step.Error = "no whole copy has arrived"
 	}
 	return step
+}
+
+func (s *Sites) copies(ctx context.Context, t *site.Site, guest string) ([]site.Arrival, error) {
+	return tasks.UnlessHung(ctx, func() (all []site.Arrival, err error) {
+		err = s.inFolders(t, guest, func(f backups.Folders) (err error) { all, err = f.Copies(ctx, nil); return err })
+		return all, err
+	})
+}
+
+// Explain returns why a step has failed. If its copy has turned out to be damaged, it adds which copy to use instead.
+func (s *Sites) Explain(ctx context.Context, t *site.Site, step Step, why string) string {
+	copies, _ := s.copies(ctx, t, step.Guest) // without them there is nothing to add
+	switch good, damaged := site.Select(copies, step.before); {
+	case damaged.Folder == "", good.Folder == filepath.Base(step.From.Directory) && good.Number == step.From.Backup:
+		return why
+	case good.Folder == "":
+		return why + "; there is no older good copy"
+	default:
+		return why + "; the newest good copy is " + good.Label() + ": repeat the takeover to use it"
+	}
 }
 
 // takesOver says whether restores of a takeover are under way.
@@ -138,6 +158,7 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 			if why == "" {
 				s.note(&t, step.Guest, "taken-over", map[string]any{"lost_since": step.Time})
 			} else {
+				why = s.Explain(s.p.Tasks.Context(), &t, step, why)
 				s.note(&t, step.Guest, "not-taken-over", map[string]any{"error": why})
 			}
 			s.mu.Lock()

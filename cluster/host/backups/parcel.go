@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/base/names"
 )
 
@@ -109,31 +111,6 @@ func (p Parcel) Check() error {
 	return names.Guest(p.Guest)
 }
 
-// Held is a whole backup that has come from another site.
-type Held struct {
-	Folder string
-	Number int
-	// Arrived is by this machine's clock. Time is the moment that it holds, as the sender says, but never after Arrived.
-	Time, Arrived time.Time
-}
-
-// Held are all whole backups, the one of the latest moment last. It reads no data of disks.
-func (f Folders) Held(ctx context.Context) (all []Held, err error) {
-	folders, err := f.List(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, folder := range folders {
-		for number, b := range folder.whole {
-			all = append(all, Held{folder.Name, number, slices.MinFunc([]time.Time{b.made, b.written}, time.Time.Compare).UTC(), b.written.UTC()})
-		}
-	}
-	slices.SortFunc(all, func(a, b Held) int {
-		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Folder, b.Folder), cmp.Compare(a.Number, b.Number))
-	})
-	return all, nil
-}
-
 // Delivery is a Parcel on its way into Folders.
 type Delivery struct {
 	Parcel
@@ -169,6 +146,7 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	if p.Number > d.Has+1 {
 		return d, nil
 	}
+	complete := true
 	for _, i := range p.Images {
 		have := i.Bytes
 		if named, err := f.named(d, i); err != nil {
@@ -176,7 +154,7 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 		} else if !named && p.Number <= d.Has {
 			return nil, errOther(p.File(i))
 		} else if !named {
-			have = 0
+			have, complete = 0, false
 			_ = f.Dir.Rename(incoming+"/"+i.Sum, i.waiting()) // resumes a transfer that 0.3.0 began, if there is one
 			if info, err := f.Dir.Lstat(i.waiting()); err == nil {
 				have = min(info.Size(), i.Bytes)
@@ -187,12 +165,16 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	if p.Number <= d.Has {
 		return d, nil
 	}
+	if complete { // all its images are here, and yet it does not count
+		return nil, fmt.Errorf("backup %d in %s: %w, so the plan has to begin a new series", p.Number, d.folder, ErrDamaged)
+	}
 	return d, f.keepOnly(p.Images)
 }
 
-func errOther(file string) error {
-	return fmt.Errorf("%s does not fit the backup of that number that is here, and copies are never replaced: rename the plan's newest folder, so that it begins a new series", file)
-}
+// ErrMismatch says that a series can't be continued, because the stored image differs from the sender's.
+var ErrMismatch = errors.New("does not fit the backup of that number that is here, and copies are never replaced: the plan has to begin a new series")
+
+func errOther(file string) error { return fmt.Errorf("%s %w", file, ErrMismatch) }
 
 // named says whether an image has its name already. Another one of that name is an error.
 func (f Folders) named(d *Delivery, p Piece) (bool, error) {
@@ -292,6 +274,7 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 	case i.before != "" && !f.isBase(d, p, i):
 		return "", fmt.Errorf("%w: it builds on an image that is not here", ErrDamaged)
 	}
+	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
 	// Tables that name the same cluster again and again could have us read for days.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -339,5 +322,6 @@ func (f Folders) Admit(ctx context.Context, d *Delivery) error {
 			return cause(err)
 		}
 	}
+	f.recordInspection(d)
 	return cause(syncDir(f.Dir, d.folder))
 }

@@ -176,3 +176,37 @@ func TestEqualDisksArrive(t *testing.T) {
 	p.gives(cmp.Or(p.to.Append(d, first.Sum, 100, data[100:]), p.to.Append(d, first.Sum, 0, data)), "", 0)
 	p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d)), "", 1)
 }
+
+// A takeover restores the last of Held. Backup 3 builds on backup 1, so it is the later one, whatever the sender's clock has said.
+func TestTheNewestCopyIsLastThoughTheSendersClockWasSetBack(t *testing.T) {
+	p := post{T: t, from: t.TempDir()}
+	p.to = Folders{p.open(t.TempDir()), Owner{Guest: "g"}}
+	for i, behind := range []time.Duration{0, 24 * time.Hour, 23 * time.Hour} {
+		backup(t, p.from, []string{"g-disk0"}, [][]byte{bytes.Repeat([]byte{byte(i + 1)}, ClusterBytes)}, func(s *Set) {
+			s.disks[0].writer.about = `{"backup":"x"}`
+			s.date(time.Now().Add(-behind))
+		})
+		parcel, err := Pack(p.open(p.from), "g", i+1)
+		p.gives(err, "", i)
+		p.gives(p.carry(parcel), "", i+1)
+	}
+	if held, _ := p.to.Held(t.Context()); held[2].Number != 3 {
+		t.Errorf("a takeover would restore backup %d of 3", held[2].Number)
+	}
+}
+
+func TestADamagedCopyIsNoBase(t *testing.T) {
+	p := post{T: t, from: t.TempDir()}
+	p.to = Folders{Dir: p.open(t.TempDir()), Owner: Owner{Guest: "g"}}
+	one := p.backUp("one")
+	p.gives(p.carry(one), "", 1)
+	held, _ := p.to.Held(t.Context())
+	image := filepath.Join(p.to.Dir.Name(), held[0].Folder, one.File(one.Images[0]))
+	data, err := os.ReadFile(image)
+	p.gives(err, "", 1)
+	flip(t, image, int64(bytes.Index(data, []byte("oneoneone"))))
+	_, err = p.to.Copies(t.Context(), map[string]time.Duration{held[0].Folder: 0})
+	p.gives(err, "", 0)
+	p.gives(p.carry(p.backUp("two")), "others come first", 0)
+	p.gives(p.carry(one), "begin a new series", 0)
+}

@@ -27,20 +27,23 @@ func Sender(b *backupplan.Backup, hosts []string, alive func(string) bool) strin
 	return ""
 }
 
-// Arrival is a whole copy in a series.
+// Arrival is a copy that the receiver stores.
 type Arrival struct {
-	Series string
-	At     time.Time // by the receiver's clock
+	Folder string // of its series
+	Number int
+	// At is by the receiver's clock. Time is the moment that it holds, as the sender says, but never after At.
+	Time, At time.Time
+	Damage   string
 }
 
-// Expired are the series to delete. all are in the order of the moments that they hold. A series goes once a later copy, and all of its own, have been
+// Expired are the series to delete. all are in the order of the moments that they hold. A series goes once a later good copy, and all of its own, have been
 // here for keep. Neither numbers of copies nor what a sender says of time shorten that, so no sender can push good copies out with bad ones.
 func Expired(all []Arrival, keep time.Duration, now time.Time) (series []string) {
 	old := func(a Arrival) bool { return now.Sub(a.At) >= keep }
 	needed, replaced := map[string]bool{}, false
 	for _, a := range slices.Backward(all) {
-		needed[a.Series] = needed[a.Series] || !replaced || !old(a)
-		replaced = replaced || old(a)
+		needed[a.Folder] = needed[a.Folder] || !replaced || !old(a)
+		replaced = replaced || old(a) && a.Damage == ""
 	}
 	for _, name := range slices.Sorted(maps.Keys(needed)) {
 		if !needed[name] {
@@ -107,6 +110,8 @@ type Taken struct {
 	Done     bool     `json:"done,omitempty"`
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Older says that a newer copy is damaged. A warning names it.
+	Older bool `json:"older,omitempty"`
 	// Deleted says that it is left out because the sender has deleted it, which is not a failure.
 	Deleted bool `json:"deleted,omitempty"`
 }

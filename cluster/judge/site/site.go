@@ -147,6 +147,11 @@ type Record struct {
 	TakenOver bool `json:"taken_over,omitempty"`
 	// Unchecked says that the guest booted without a reply from the other site, and that none has come since.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Series is that of the last copy that arrived, and Listed the Version of the restore points that were last fetched.
+	Series string `json:"series,omitempty"`
+	Listed string `json:"listed,omitempty"`
+	// Renewed is the time of the last backup for which damage at the site has caused a new series to be ordered.
+	Renewed time.Time `json:"renewed,omitzero"`
 	// Created identifies the guest that was sent, among guests of the same name.
 	Created uint64 `json:"created,omitempty"`
 }

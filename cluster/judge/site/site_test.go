@@ -19,11 +19,13 @@ func TestExpired(t *testing.T) {
 		all  []Arrival
 		want string
 	}{
-		"the only one, however old":          {[]Arrival{{"a", ago(99)}}, ""},
-		"a later one has been here for long": {[]Arrival{{"a", ago(40)}, {"b", ago(30)}, {"c", ago(14)}, {"c", ago(1)}}, "a b"},
-		"a flood after a long silence":       {[]Arrival{{"good", ago(99)}, {"x", ago(13)}, {"y", ago(1)}, {"z", now}}, ""},
-		"one that is dated back":             {[]Arrival{{"x", now}, {"good", ago(99)}}, ""},
-		"two hosts take turns":               {[]Arrival{{"a", ago(40)}, {"b", ago(30)}, {"a", ago(1)}}, ""},
+		"the only one, however old":          {[]Arrival{{Folder: "a", At: ago(99)}}, ""},
+		"a later one has been here for long": {[]Arrival{{Folder: "a", At: ago(40)}, {Folder: "b", At: ago(30)}, {Folder: "c", At: ago(14)}, {Folder: "c", At: ago(1)}}, "a b"},
+		"a flood after a long silence":       {[]Arrival{{Folder: "good", At: ago(99)}, {Folder: "x", At: ago(13)}, {Folder: "y", At: ago(1)}, {Folder: "z", At: now}}, ""},
+		"one that is dated back":             {[]Arrival{{Folder: "x", At: now}, {Folder: "good", At: ago(99)}}, ""},
+		"a damaged one replaces none":        {[]Arrival{{Folder: "a", At: ago(40)}, {Folder: "b", At: ago(30), Damage: "x"}}, ""},
+		"a damaged one is replaced":          {[]Arrival{{Folder: "a", At: ago(40), Damage: "x"}, {Folder: "b", At: ago(30)}}, "a"},
+		"two hosts take turns":               {[]Arrival{{Folder: "a", At: ago(40)}, {Folder: "b", At: ago(30)}, {Folder: "a", At: ago(1)}}, ""},
 	} {
 		if got := strings.Join(Expired(c.all, DefaultKeep, now), " "); got != c.want {
 			t.Errorf("%s: %q", name, got)

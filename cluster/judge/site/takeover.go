@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
@@ -38,4 +39,24 @@ func Conflicts(all []Candidate) map[string]string {
 // DeletedBy reports whether the sender had deleted the guest at time t. A zero t means now.
 func (r *Record) DeletedBy(t time.Time) bool {
 	return !r.Deleted.IsZero() && (t.IsZero() || r.Deleted.Before(t))
+}
+
+// Select returns the newest good copy that had arrived before a time, and the newest damaged one that is newer than it.
+// all are sorted, oldest first. A zero time means no limit, and a zero result means none.
+func Select(all []Arrival, before time.Time) (good, damaged Arrival) {
+	for _, a := range all {
+		switch {
+		case !before.IsZero() && !a.At.Before(before):
+		case a.Damage == "":
+			good, damaged = a, Arrival{}
+		default:
+			damaged = a
+		}
+	}
+	return good, damaged
+}
+
+// Label names the copy in a message.
+func (a Arrival) Label() string {
+	return fmt.Sprintf("%s #%d of %s", a.Folder, a.Number, restorepoint.FormatTime(a.Time))
 }
