@@ -47,6 +47,13 @@ func (s loneSite) dryRun(r console.SiteTakeoverRequest) site.Taken {
 	return plan.Guests[0]
 }
 
+// beatsNow brings the next heartbeat forward by changing a setting.
+func (s loneSite) beatsNow(line *wan) {
+	s.t.Helper()
+	r := console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", MaxAgeSeconds: 999, To: &console.SiteTo{Address: line.address}}}
+	s.eventually("the other site answers", func() bool { return second(s.client.SetSite(s.t.Context(), r)) == nil })
+}
+
 func hasArrived(c site.Copy) bool { return !c.Time.IsZero() }
 
 // The second site has two hosts, and revokes the token before it takes over.
@@ -89,7 +96,7 @@ func TestGuestsBootWithAnAlarmIfTheOtherSiteIsUnreachable(t *testing.T) {
 	north.siteAlarm(alarms.SiteUnchecked, "without a reply")
 	north.finds("g", "it boots", func(g *console.Guest) bool { return g.State == "solo" })
 	line.left.Store(1 << 40)
-	north.ok(north.client.SetSite(t.Context(), console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", MaxAgeSeconds: 999, To: &console.SiteTo{Address: line.address}}}))
+	north.beatsNow(line)
 	north.copyOf("g", "the site has replied", func(c site.Copy) bool { return !c.Unchecked })
 }
 
@@ -164,8 +171,8 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	south.start()
 	south.listsCopies(good, damaged)
 
-	// The next heartbeat, brought forward by a change of settings, has the sender begin a new series.
-	north.ok(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", MaxAgeSeconds: 999, To: &console.SiteTo{Address: line.address}}}))
+	// The next heartbeat has the sender begin a new series.
+	north.beatsNow(line)
 	north.listsCopies(remote, damaged, remote)
 
 	south.corrupts(south.gets("north", 3), disk)

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/base/tasks"
@@ -101,14 +103,12 @@ func (s *Sites) copies(ctx context.Context, t *site.Site, guest string) ([]site.
 // Explain returns why a step has failed. If its copy has turned out to be damaged, it adds which copy to use instead.
 func (s *Sites) Explain(ctx context.Context, t *site.Site, step Step, why string) string {
 	copies, _ := s.copies(ctx, t, step.Guest) // without them there is nothing to add
-	switch good, damaged := site.Select(copies, step.before); {
-	case damaged.Folder == "", good.Folder == filepath.Base(step.From.Directory) && good.Number == step.From.Backup:
-		return why
-	case good.Folder == "":
-		return why + "; there is no older good copy"
-	default:
-		return why + "; the newest good copy is " + good.Label() + ": repeat the takeover to use it"
+	failed := site.Arrival{Folder: filepath.Base(step.From.Directory), Number: step.From.Backup}
+	unreadable := strings.Contains(why, backups.ErrDamaged.Error()) || strings.Contains(why, syscall.EIO.Error()) // a job reports only text
+	if advice := site.Fallback(copies, step.before, failed, unreadable); advice != "" {
+		return why + "; " + advice
 	}
+	return why
 }
 
 // takesOver says whether restores of a takeover are under way.
@@ -162,7 +162,9 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 				s.note(&t, step.Guest, "not-taken-over", map[string]any{"error": why})
 			}
 			s.mu.Lock()
-			all[i].Done, all[i].Error = why == "", why
+			if all[i].Done, all[i].Error = why == "", why; why != "" {
+				all[i].Warnings = nil
+			}
 			s.mu.Unlock()
 		}
 	})

@@ -60,3 +60,21 @@ func Select(all []Arrival, before time.Time) (good, damaged Arrival) {
 func (a Arrival) Label() string {
 	return fmt.Sprintf("%s #%d of %s", a.Folder, a.Number, restorepoint.FormatTime(a.Time))
 }
+
+// Fallback says which copy to use after the restore of one has failed, or "" if the copy was not the cause.
+// unreadable says that the restore ran into damage, which a failing file system may not have recorded.
+func Fallback(all []Arrival, before time.Time, failed Arrival, unreadable bool) string {
+	how := "repeat the takeover to use it"
+	if !slices.ContainsFunc(all, func(a Arrival) bool { return a.Folder == failed.Folder && a.Number == failed.Number && a.Damage != "" }) {
+		first := slices.IndexFunc(all, func(a Arrival) bool { return a.Folder == failed.Folder })
+		if !unreadable || first < 0 {
+			return ""
+		}
+		before = all[first].At // any image of the series may be the damaged one
+		how = "repeat the takeover of this guest with --before " + before.Format(time.RFC3339Nano)
+	}
+	if good, _ := Select(all, before); good.Folder != "" {
+		return "the newest good copy is " + good.Label() + ": " + how
+	}
+	return "no older copy is known to be good"
+}
