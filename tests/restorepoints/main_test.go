@@ -1,0 +1,52 @@
+// Package restorepoints is a model-based test of backups, snapshots and restores on real daemons. See tests/README.md.
+package restorepoints
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/trial/testbed"
+)
+
+var (
+	program = flag.String("points.program", "", "absolute path of the pollux binary")
+	seeds   = flag.String("points.seeds", "1", "seeds, separated by spaces; each gets its own cluster")
+	logs    = flag.String("points.logs", os.TempDir(), "directory for the log of each seed")
+	steps   = flag.Int("points.steps", 10, "random steps for each seed")
+)
+
+func TestRestorePoints(t *testing.T) {
+	if *program == "" {
+		t.Skip("needs a cluster of its own: make restore-points")
+	}
+	for _, word := range strings.Fields(*seeds) {
+		seed, err := strconv.ParseUint(word, 10, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if testbed.InSession() {
+			testbed.Program, testbed.KeeperCommand = *program, []string{"demo", "keeper"}
+			newRun(t, seed).play(*steps)
+			return
+		}
+		t.Run(word, func(t *testing.T) {
+			t.Parallel()
+			log, err := os.Create(filepath.Join(*logs, word+".log"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			code, err := testbed.IsolateArgs(t.Context(), []string{"-test.v", "-test.run=^TestRestorePoints$",
+				"-points.program=" + *program, "-points.seeds=" + word, fmt.Sprint("-points.steps=", *steps)}, log)
+			out, _ := os.ReadFile(log.Name())
+			if err != nil || code != 0 {
+				t.Fatalf("exit code %d (%v); %s ends with:\n%s", code, err, log.Name(), out[max(0, len(out)-8000):])
+			}
+		})
+	}
+}
