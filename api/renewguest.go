@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 
+	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -13,11 +14,16 @@ func (s *Server) renewGuest(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name := r.PathValue("name")
+	a, err := s.d.Guests().Places.CheckRenew(name)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.admitOperation(r, overlap.DropReplica, a.Replica.Host)
+	if err != nil {
+		return nil, err
+	}
 	if q.DryRun {
-		if _, err := s.d.Guests().Places.CheckRenew(name); err != nil {
-			return nil, err
-		}
-		return s.one(r.Context(), name)
+		return s.warned(r.Context(), name, warnings)
 	}
 	was, err := s.d.Guests().Places.Renew(r.Context(), name, q.Operator)
 	if err != nil {
@@ -29,5 +35,5 @@ func (s *Server) renewGuest(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.one(r.Context(), name)
+	return s.warned(r.Context(), name, warnings)
 }

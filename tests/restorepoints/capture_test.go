@@ -74,8 +74,8 @@ func (c *call) backupTo(dir, host string) error {
 		if err != nil {
 			return true, err
 		}
-		b := process(g, begun.Host).Backup
-		if b == nil || b.Path != dir {
+		b := process(g, begun.Host).BackupInto(dir)
+		if b == nil {
 			return true, errors.New("the backup's status is gone")
 		}
 		return b.Done, failure(b.Error)

@@ -91,6 +91,9 @@ func (c *Catalog) Damaged() map[string][]restorepoint.Point {
 		}
 		_, exists := c.p.Node.Guest(guest)
 		for _, p := range c.Judge(guest, pointsOf(pages)) {
+			if p.Kind == restorepoint.SiteCopy { // a guest of this site may have the same name
+				p = p.WithStatus(c.reachable)
+			}
 			if p.Status == restorepoint.Damaged && (exists || p.Kind == restorepoint.SiteCopy) {
 				all[guest] = append(all[guest], p)
 			}

@@ -28,6 +28,7 @@ const (
 	pageBytes = board.BodyMax*3/4 - 64
 	// catalogBytes leaves half of the board to other documents.
 	catalogBytes = 8 << 20
+	catalogPages = 4096 // the board's limit for a kind
 	// updateAttempts limits the retries after a concurrent change.
 	updateAttempts = 10
 )
@@ -180,11 +181,11 @@ func (c *Catalog) storePage(ctx context.Context, old page, points []restorepoint
 }
 
 func (c *Catalog) newDocument(guest string) (board.Document, error) {
-	size := 0
-	for _, d := range c.p.Node.Documents(documentKind) {
+	size, all := 0, c.p.Node.Documents(documentKind)
+	for _, d := range all {
 		size += len(d.Body)
 	}
-	if size >= catalogBytes {
+	if size >= catalogBytes || len(all) >= catalogPages {
 		return board.Document{}, ErrFull
 	}
 	for n := 0; ; n++ {

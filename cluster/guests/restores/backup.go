@@ -133,7 +133,7 @@ func (d *Desk) beginStoppedBackup(o BackupOrder) (BackupRun, error) {
 	var result BackupResult
 	done := make(chan error, 1)
 	abort, cancel := context.WithCancelCause(context.Background())
-	order := Order{Kind: hostinfo.JobBackup, ID: cmp.Or(o.Job, consensus.NewID()), Guest: o.Guest, From: Origin{Guest: o.Guest}, Operator: o.Operator, target: o.Directory}
+	order := Order{Kind: hostinfo.JobBackup, ID: cmp.Or(o.Job, consensus.NewID()), Guest: o.Guest, From: Origin{Guest: o.Guest}, Operator: o.Operator, target: o.Directory, planned: o.Planned}
 	err := d.begin(order, func(ctx context.Context, j *job) (err error) {
 		defer context.AfterFunc(abort, func() { j.stop(context.Cause(abort)) })()
 		if o.Planned { // a schedule must not delay a start by hours
@@ -157,10 +157,20 @@ func (d *Desk) beginStoppedBackup(o BackupOrder) (BackupRun, error) {
 }
 
 func (d *Desk) staysStopped(guest string) error {
-	if a, _ := d.p.Node.Guest(guest); a.Desired == pact.DesiredRunning {
+	a, err := d.p.Node.Find(guest)
+	if a.Desired == pact.DesiredRunning {
 		return errStarted
 	}
-	return nil
+	return err
+}
+
+// preempt aborts a planned backup of a stopped guest for an operator's job. The plan retries. j may be nil.
+func (j *job) preempt(by string) bool {
+	if j == nil || j.Kind != hostinfo.JobBackup || !j.planned {
+		return false
+	}
+	j.stop(fmt.Errorf("it gave way to a %s", by))
+	return true
 }
 
 func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupResult, error) {

@@ -1,9 +1,17 @@
 package restores
 
 import (
+	"context"
 	"errors"
 	"testing"
 
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/base/tasks"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
@@ -47,6 +55,20 @@ func TestACopyThatLacksPartOfTheDisksIsDiscarded(t *testing.T) {
 	} {
 		if err := (&capture{set: set, began: c[0]}).checkDisks(c[1]); !errors.Is(err, errDisksChanged) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
+	for _, planned := range []bool{true, false} {
+		group := tasks.New(t.Context())
+		t.Cleanup(group.Wait)
+		d := &Desk{p: Parts{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: records.New(zap.NewNop())}}
+		backup, stop := context.WithCancelCause(t.Context())
+		d.jobs = map[string]*job{"g": {Order: Order{Kind: hostinfo.JobBackup, planned: planned}, stop: stop}}
+		err := d.begin(Order{Kind: hostinfo.JobRestore, Guest: "g"}, func(context.Context, *job) error { return nil })
+		if (err == nil) != planned || (backup.Err() != nil) != planned {
+			t.Errorf("planned %v: the restore: %v; the backup: %v", planned, err, context.Cause(backup))
 		}
 	}
 }

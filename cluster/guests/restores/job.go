@@ -90,7 +90,7 @@ func (j *job) now() hostinfo.DiskJob {
 func (d *Desk) begin(o Order, work func(context.Context, *job) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if last := d.jobs[o.Guest]; last != nil && !last.now().Done {
+	if last := d.jobs[o.Guest]; last != nil && !last.now().Done && !last.preempt(o.Kind) {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, Busy(last.now()))
 	}
 	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())

@@ -42,7 +42,7 @@ type memory struct {
 
 func (m *memory) Moment(pause time.Duration) {
 	m.of.Memory, m.of.PauseSeconds = true, pause.Seconds()
-	m.j.step("copies the memory")
+	m.j.step(hostinfo.StepCopyMemory)
 }
 
 // backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.

@@ -41,6 +41,7 @@ func undoName(restore string) string { return "undo-" + restore[:min(len(restore
 func (d *Desk) saveUndo(o Order) hostinfo.DiskJob {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.jobs[o.Guest].preempt(hostinfo.JobRestore)
 	if u, exists := d.undos[o.Guest]; exists && u.ID == o.ID {
 		u.lease.Reset(undoLease)
 		return u.now()

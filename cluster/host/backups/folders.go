@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -45,11 +46,8 @@ type Folder struct {
 	Backups int // that have all their images, with all that these build on
 	Damaged bool
 	number  int
-	whole   map[int]*dates // of those Backups, by their numbers
+	whole   map[int]bool // of those Backups, by their numbers
 }
-
-// dates say when a backup was made, and when the last of its files was written.
-type dates struct{ made, written time.Time }
 
 // Folders are those of an owner in a directory.
 type Folders struct {
@@ -142,7 +140,7 @@ func (f Folders) images(dir *os.Root) ([]found, error) {
 }
 
 // check finds the whole backups of a folder, and says what is wrong with the first one that is not.
-func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) (whole map[int]*dates, damage, err error) {
+func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) (whole map[int]bool, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
 		return nil, nil, err
@@ -158,20 +156,8 @@ func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) 
 			damage = fmt.Errorf("%s: %s", file.name, why)
 		}
 	}
-	whole = map[int]*dates{}
-	for _, file := range files {
-		if !good[file.number] {
-			continue
-		}
-		info, err := dir.Lstat(file.name)
-		if err != nil {
-			return nil, nil, err
-		}
-		if b := whole[file.number]; b == nil || info.ModTime().After(b.written) {
-			whole[file.number] = &dates{c.known[file.name].Time, info.ModTime()}
-		}
-	}
-	return whole, damage, ctx.Err()
+	maps.DeleteFunc(good, func(_ int, is bool) bool { return !is })
+	return good, damage, ctx.Err()
 }
 
 // Add makes a folder that comes after all those that List has returned. day is for people: it stands in the name.

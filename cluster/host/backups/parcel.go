@@ -137,7 +137,7 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	}
 	d := &Delivery{Parcel: p}
 	if k := slices.IndexFunc(folders, func(o Folder) bool { return strings.HasSuffix(o.Name, "."+p.Series) }); k >= 0 {
-		for d.folder = folders[k].Name; folders[k].whole[d.Has+1] != nil; {
+		for d.folder = folders[k].Name; folders[k].whole[d.Has+1]; {
 			d.Has++
 		}
 	} else if len(folders) >= MaxSeries {

@@ -100,6 +100,9 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		p.ID = first.id(filepath.Join(path, files[0].name))
 	}
 	d := first.description()
+	for _, text := range []*string{&d.UUID, &d.Cluster, &d.GuestState} { // another site may have written anything
+		*text = plain.Short(*text, damageMax)
+	}
 	p.UUID, p.Capture, p.Hardware.MemoryBytes, p.Hardware.CPUs = d.UUID, d.Capture, d.Spec.MemoryBytes, d.Spec.CPUs
 	return p
 }

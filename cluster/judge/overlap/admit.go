@@ -11,11 +11,7 @@ import (
 
 // Admit returns an error if the request is refused, and otherwise a warning for each operation that it waits for or aborts.
 func (q Request) Admit(running []Running) (warnings []string, err error) {
-	restoring := slices.ContainsFunc(running, func(r Running) bool { return r.Operation == Restore })
 	for _, r := range running {
-		if restoring && r.Operation == Snapshot { // the restore's undo point
-			continue
-		}
 		switch q.During(r) {
 		case Refused:
 			return nil, r.refusal()

@@ -68,11 +68,11 @@ type row struct {
 }
 
 var table = []row{
-	{Backup, []rule{refuseHere, refuseHere, refuseHere, refuseHere, yes, yes, yes}, []rule{refuse, refuse, refuse, waitHere, refuse}},
-	{Snapshot, []rule{refuseHere, refuse, refuse, refuseHere, yes, yes, yes}, []rule{refuse, refuse, refuse, waitHere, refuse}},
+	{Backup, []rule{refuseHere, refuseHere, refuseHere, refuseHere, yes, yes, yes}, []rule{refuse, abort, refuse, waitHere, refuse}},
+	{Snapshot, []rule{refuseHere, refuse, refuse, refuseHere, yes, yes, yes}, []rule{refuse, abort, refuse, waitHere, refuse}},
 	{MemorySnapshot, []rule{refuseHere, refuse, refuse, refuseHere, waitHere, waitHere, yes}, nil},
 	{Clone, []rule{refuseHere, refuseHere, refuseHere, refuseHere, yes, yes, yes}, []rule{waitHere, waitHere, waitHere, waitHere, waitHere}},
-	{Restore, nil, []rule{refuse, refuse, refuse, waitHere, refuse}},
+	{Restore, nil, []rule{refuse, abort, refuse, waitHere, refuse}},
 	{Export, []rule{yes, yes, refuseHere, yes, refuseHere, refuseHere, yes}, nil},
 	{Drill, []rule{yes, yes, refuseHere, yes, refuseHere, refuseHere, yes}, nil},
 	{Move, []rule{waitHere, waitHere, waitHere, waitHere, waitHere, waitHere, abort}, []rule{yes, yes, yes, yes, refuse}},
@@ -83,7 +83,7 @@ var table = []row{
 	{Suspend, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
 	{Start, nil, []rule{waitHere, abort, waitHere, waitHere, refuse}},
 	{Stop, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
-	{Delete, nil, []rule{refuse, refuse, yes, yes, abort}},
+	{Delete, nil, []rule{refuse, abort, yes, yes, abort}},
 	{Takeover, []rule{abortHere, abortHere, abort, abortHere, abort, abort, abort}, nil},
 }
 
