@@ -68,6 +68,13 @@ func (o *opened) copyTo(ctx context.Context, j *job, set *backups.Set) error {
 	return o.each(j, o.Description.Spec, func(i int, disk backups.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
 }
 
+// reportDamage marks a restore point as damaged if reading it has failed.
+func (d *Desk) reportDamage(ctx context.Context, guest string, o *opened) {
+	if o.recordDamage != nil && o.recordDamage() {
+		d.p.Catalog.Publish(ctx, guest, o.path)
+	}
+}
+
 // list finds the backups in the directory of an origin.
 func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
 	points, err := d.p.Catalog.Scan(ctx, from.Guest, from.Directory)
@@ -91,6 +98,7 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 		for _, disk := range o.disks {
 			n, err := backups.DataBytes(count, disk)
 			if err != nil && count.Err() == nil {
+				d.reportDamage(ctx, from.Guest, o)
 				return f, err
 			}
 			f.DataBytes += uint64(n)

@@ -112,9 +112,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	}
 	j.step(hostinfo.StepWriteDisks)
 	err = from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
-	if from.recordDamage != nil && from.recordDamage() {
-		d.p.Catalog.Publish(ctx, j.From.Guest, from.path)
-	}
+	d.reportDamage(ctx, j.From.Guest, from)
 	return err
 }
 

@@ -26,7 +26,7 @@ type image struct {
 	at  int
 
 	fileBytes int64
-	damage    error // the last checksum mismatch
+	damage    error // the last read error or checksum mismatch
 }
 
 // openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
@@ -118,7 +118,8 @@ func (i *image) table(part int) (*table, error) {
 	i.at = -1
 	at := int64(i.begin[part] & place)
 	if err := i.read(i.now[:], at); err != nil {
-		return nil, fmt.Errorf("%s: %w", i.name, err)
+		i.damage = fmt.Errorf("%s: %w", i.name, err)
+		return nil, i.damage
 	}
 	if digest(sha256.Sum256(i.now[:])) != i.sums[part] {
 		i.damage = fmt.Errorf("%s: %w: the table at byte %d is not as it was written", i.name, ErrDamaged, at)
@@ -137,7 +138,8 @@ func (i *image) cluster(t *table, k int64, to []byte) error {
 	}
 	at := int64(e & place)
 	if err := i.read(to, at); err != nil {
-		return fmt.Errorf("%s: %w", i.name, err)
+		i.damage = fmt.Errorf("%s: %w", i.name, err)
+		return i.damage
 	}
 	if sum := sumOf(to); string(sum[:]) != string(t.sum(k)) {
 		i.damage = fmt.Errorf("%s: %w: the data at byte %d are not as they were written", i.name, ErrDamaged, at)
