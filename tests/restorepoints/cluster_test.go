@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -48,8 +51,11 @@ type run struct {
 
 func newRun(t *testing.T, seed uint64) *run {
 	r := &run{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: &model{}, counts: counts{}, known: map[string]*point{}}
+	// Twenty daemons may share two cores.
+	t.Setenv("GOGC", "400")
+	t.Setenv("GOMAXPROCS", "1")
 	var err error
-	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence}, t.Logf)
+	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence, Dir: memoryDir(t)}, t.Logf)
 	r.must(err)
 	r.writer = &writer{t: t, lab: r.Lab, model: r.model, stop: func() {}}
 	t.Cleanup(func() {
@@ -65,7 +71,7 @@ func newRun(t *testing.T, seed uint64) *run {
 
 	dir := r.Node("a").Config.GuestDir(guest)
 	r.must(os.MkdirAll(dir, 0o700))
-	create := []string{"guest", "create", guest, "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1",
+	create := []string{"guest", "create", guest, "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "16M", "--cpus", "1",
 		"--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", "size=2112K"}
 	for i, size := range []int{dataBytes, ballastBytes} {
 		r.must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("disk%d.raw", i+1)), initialData(i+1, size), 0o600))
@@ -76,6 +82,30 @@ func newRun(t *testing.T, seed uint64) *run {
 	r.settle()
 	r.checkGuest()
 	return r
+}
+
+// memoryDir is a tmpfs that ends with the session. Syncing to a disk would only cost time, because a killed host keeps its page cache.
+// After a failure, its content is copied to the same path on the disk.
+func memoryDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/tmp", "points")
+	if err == nil {
+		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	}
+	if err == nil {
+		err = unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			exec.Command("cp", "-a", dir, dir+".copy").Run()
+			defer os.Rename(dir+".copy", dir)
+		}
+		unix.Unmount(dir, unix.MNT_DETACH)
+		os.Remove(dir)
+	})
+	return dir
 }
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -102,14 +132,15 @@ func (r *run) directory(name string) string {
 	return dir
 }
 
-// poll calls try until it is done, and returns its last error.
+// poll calls try until it is done, and returns its last error. It slows down on a busy machine.
 func poll(ctx context.Context, try func() (done bool, err error)) error {
-	for pause := 20 * time.Millisecond; ; pause = min(pause*3/2, 200*time.Millisecond) {
+	for pause := 20 * time.Millisecond; ; pause = min(pause*3/2, 300*time.Millisecond) {
+		began := time.Now()
 		done, err := try()
 		if done {
 			return err
 		}
-		if time.Sleep(pause); ctx.Err() != nil {
+		if time.Sleep(pause + min(2*time.Since(began), silence/2)); ctx.Err() != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

@@ -33,7 +33,7 @@ func hasExtraDisk(r *run) bool {
 func lacksExtraDisk(r *run) bool { return !hasExtraDisk(r) }
 
 // wait bounds requests whose goal a concurrent operation can undo.
-var wait = console.Wait{WaitSeconds: 5}
+var wait = console.Wait{WaitSeconds: 3}
 
 var (
 	stop = &operation{name: "stop", do: func(c *call) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/trial/testbed"
 )
 
-const writeInterval = 10 * time.Millisecond
+const writeInterval = 20 * time.Millisecond
 
 // writer is the guest's client. On each new connection it compares the guest with the model, and then writes continuously.
 type writer struct {
@@ -91,6 +91,7 @@ func (w *writer) use(ctx context.Context, raw net.Conn) error {
 		}
 		w.model.ack(write)
 		w.acks.Add(1)
+		time.Sleep(min(2*time.Since(write.began), 5*writeInterval)) // leaves a busy machine to the operations
 	}
 	return nil
 }
