@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -55,7 +52,7 @@ func newRun(t *testing.T, seed uint64) *run {
 	t.Setenv("GOGC", "400")
 	t.Setenv("GOMAXPROCS", "1")
 	var err error
-	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence, Dir: memoryDir(t)}, t.Logf)
+	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence}, t.Logf)
 	r.must(err)
 	r.writer = &writer{t: t, lab: r.Lab, model: r.model, stop: func() {}}
 	t.Cleanup(func() {
@@ -82,30 +79,6 @@ func newRun(t *testing.T, seed uint64) *run {
 	r.settle()
 	r.checkGuest()
 	return r
-}
-
-// memoryDir is a tmpfs that ends with the session. Syncing to a disk would only cost time, because a killed host keeps its page cache.
-// After a failure, its content is copied to the same path on the disk.
-func memoryDir(t *testing.T) string {
-	dir, err := os.MkdirTemp("/tmp", "points")
-	if err == nil {
-		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
-	}
-	if err == nil {
-		err = unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			exec.Command("cp", "-a", dir, dir+".copy").Run()
-			defer os.Rename(dir+".copy", dir)
-		}
-		unix.Unmount(dir, unix.MNT_DETACH)
-		os.Remove(dir)
-	})
-	return dir
 }
 
 func errorOf[T any](_ T, err error) error { return err }
