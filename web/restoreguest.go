@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -55,10 +56,10 @@ func takeRestore(v *visit, q url.Values) (string, *view, error) {
 	}
 	var plan console.DiskJobBegun
 	switch err := v.web.api.Ask(v.Request, http.MethodPost, "/api/v1/guests/"+url.PathEscape(name)+"/restore", body, &plan); {
-	case err != nil && asError(err).Code != console.CodeNeedsConfirmation:
-		return "", restoreForm(q, faults{"": asError(err).Message}), nil
-	case err != nil || len(plan.GivenUp) > 0:
+	case len(plan.GivenUp) > 0, errors.Is(err, &console.Error{Code: console.CodeNeedsConfirmation}):
 		return "", restoreForm(q, faults{"name": "There is a guest " + strconv.Quote(name) + ". Its own page restores it."}), nil
+	case err != nil:
+		return "", restoreForm(q, faults{"": asError(err).Message}), nil
 	case !reviewed(q):
 		return "", reviewRestore(plan, q), nil
 	}
