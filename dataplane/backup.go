@@ -192,10 +192,16 @@ func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
 // The daemon dates the backup by that answer.
 type upToDateDisk struct {
 	link.NearDisk
-	await func() (pact.Epoch, error)
+	prepare func() error // runs before the backup is dated; may be nil
+	await   func() (pact.Epoch, error)
 }
 
 func (d upToDateDisk) Near() error {
+	if d.prepare != nil {
+		if err := d.prepare(); err != nil {
+			return err
+		}
+	}
 	if err := d.NearDisk.Near(); err != nil {
 		return err
 	}
@@ -217,7 +223,7 @@ func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)
 			d := &link.BackupDisk{Conn: f, Number: i}
 			to[i], disks = d, append(disks, d)
 			if o.Near {
-				to[i] = upToDateDisk{link.NearDisk{BackupDisk: d}, upToDate}
+				to[i] = upToDateDisk{NearDisk: link.NearDisk{BackupDisk: d}, await: upToDate}
 			}
 		default:
 			to[i] = store.File{File: f}

@@ -46,11 +46,24 @@ func (s *snapshot) take(ctx context.Context, to []store.Target, tell func(done, 
 		return err
 	}
 	s.header.Moment = suspend.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
+	for i, t := range to {
+		if d, dated := t.(upToDateDisk); dated && !s.alone {
+			d.prepare = s.awaitOtherFork // an export can take hours, and the snapshot must be dated after it
+			to[i] = d
+		}
+	}
 	err = s.p.store.BackupAt(ctx, s, to, tell)
 	if errors.Is(s.close(), fork.ErrNoRoom) {
 		return errSnapshotRoom
 	}
 	return err
+}
+
+// awaitOtherFork waits for the end of a drill or an export.
+func (s *snapshot) awaitOtherFork() error {
+	for s.p.roles.Side().Forked() && throttle.Sleep(s.ctx, forkLook) {
+	}
+	return s.ctx.Err()
 }
 
 // Freeze forks the guest.
@@ -67,14 +80,11 @@ func (s *snapshot) Freeze() (err error) {
 			return err
 		}
 	} else {
-		side := s.p.roles.Side()
-		for side.Forked() && throttle.Sleep(s.ctx, forkLook) {
-		}
-		if err := s.ctx.Err(); err != nil {
+		if err := s.awaitOtherFork(); err != nil {
 			return err
 		}
 		s.serve(memory)
-		side.Fork(s.origin)
+		s.p.roles.Side().Fork(s.origin)
 	}
 	if s.Fork, err = fork.Open(s.conn, 0); err != nil {
 		return err

@@ -56,7 +56,9 @@ func TestMaintenance(t *testing.T) {
 	}
 	a.start()
 	a.catchesUp()
-	g := w.finds("g", "says why it is alone", func(g *console.Guest) bool { return strings.Contains(g.Detail, "a is in maintenance") })
+	g := w.finds("g", "says why it is alone", func(g *console.Guest) bool {
+		return strings.Contains(g.Detail, "a is in maintenance") && len(g.Processes) > 0 // a busy host may not have reported its process
+	})
 	if g.State != "solo" || len(g.Processes) != 1 {
 		t.Errorf("%+v", g)
 	}

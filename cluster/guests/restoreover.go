@@ -61,7 +61,7 @@ func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assi
 	if w.NoUndo {
 		return nil
 	}
-	if err := r.planUndo(ctx, p, a, snapshotsOf(reports, a)); err != nil {
+	if err := r.planUndo(ctx, p, a, reports); err != nil {
 		p.Warnings = append(p.Warnings, "the current disks are not kept, so this can't be undone: "+err.Error())
 	}
 	return nil
@@ -118,18 +118,23 @@ func (r *Restores) planHosts(ctx context.Context, p *Plan, a pact.Assignment) er
 }
 
 // planUndo finds the host that keeps the replaced disks, or says why none can.
-func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, existing []hostinfo.Snapshot) error {
+func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, reports map[string]peers.HostInfo) error {
 	if a.Runs() {
 		return fmt.Errorf("%s was lost while it ran the guest", a.Primary.Host)
 	}
 	host := backupplan.Sources(&a)[0]
+	if _, answered := reports[host]; !answered { // probably down, though not known to be: don't delay the restore for long
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 2*peers.AnswerTime)
+		defer cancel()
+	}
 	current := r.ask(ctx, restores.Order{Kind: restores.Look, Guest: a.Guest, From: restores.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
 	switch {
 	case current.err != nil:
 		return errors.New(current.failure())
 	case !current.KnowsPoints || !p.Found.KnowsPoints:
 		return errors.New("a host runs an older version")
-	case len(slices.DeleteFunc(existing, func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshots.Most:
+	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshots.Most:
 		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshots.Most)
 	}
 	needs := current.DataBytes + hostinfo.Spared(current.Snapshots.TotalBytes) // with less to spare it would soon be deleted
