@@ -74,7 +74,7 @@ func (k *Keeper) ask(p *process.Process, c pact.Command) {
 	}
 	k.asking[c.ID] = true
 	k.mu.Unlock()
-	if c.Kind == pact.Stop && !c.Suspend {
+	if c.Kind == pact.Stop && !c.Suspend { // a suspended guest would resume at once
 		c.Desired = k.afterStop(c.By)
 	}
 	ok := k.host.Tasks.Begin(func() {

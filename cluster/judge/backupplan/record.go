@@ -92,7 +92,8 @@ func (s *State) Renew(now time.Time) {
 	if s.Plan == nil {
 		return
 	}
-	if s.NewSeries = true; s.retry().IsZero() && now.Sub(s.Renewed).Abs() >= renewInterval {
+	retries := !s.retry().IsZero() || s.Claim != nil && s.Claim.Checking
+	if s.NewSeries = true; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
 		s.Ordered, s.Renewed = true, now
 	}
 }
