@@ -48,6 +48,7 @@ var asked = map[string]string{
 	"series":    "host witness", // what it knows of the load of a guest or a host
 
 	"backup-directory": "host witness", // whether it can have backups there
+	"backup-mount":     "host witness", // where that directory is mounted
 
 	"evidence": "host witness", // what its event log has of a guest's takeovers and tests
 

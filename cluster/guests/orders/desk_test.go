@@ -18,7 +18,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -52,7 +54,8 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		Config: cfg, Role: pki.RoleHost, Node: node, Keepers: keeper.New(keeper.Parts{Config: cfg, Log: log, Tasks: group, Records: noted}),
 		Log: operators.NewLog("a", events, noted, log), Signatures: operators.NewSignatures("a", node.SignedBy, noted, log),
 	}
-	p.Backups = backupjobs.New(backupjobs.Parts{Config: cfg, Node: node, Keepers: p.Keepers})
+	diskJobs := restores.New(restores.Parts{Config: cfg, Tasks: group, Node: node, Keepers: p.Keepers, Catalog: catalog.New(catalog.Parts{})})
+	p.Backups = backupjobs.New(backupjobs.Parts{Desk: diskJobs, Config: cfg, Node: node, Keepers: p.Keepers})
 	p.Drills = drills.New(drills.Parts{Config: cfg, Tasks: group, Node: node})
 	desk := New(p)
 	give := func(d *Desk, o Order) error {
