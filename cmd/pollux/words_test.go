@@ -75,6 +75,7 @@ var commandLines = map[string]string{
 	"guest cancel":          "ehr",
 	"guest clone":           "ehr twin --no-wait",
 	"guest restore":         "ehr --from /srv --dry-run",
+	"guest restore-points":  "ehr",
 	"guest snapshot create": "ehr one --no-wait",
 	"guest snapshot delete": "ehr one --yes",
 	"guest snapshot list":   "ehr",

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/base/durable"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -44,6 +46,8 @@ func upgradedRig(t *testing.T, tarball string) *fixtureRig {
 		path := name + "/state/raft/start.json"
 		saveFile(t, path, place.ReplaceAll(read(t, path), []byte(`"place":""`)))
 	}
+	// Read-only, as on archive storage. Otherwise the fixture's plan would add a backup once it is due.
+	noError(t, unix.Mount("backups", "backups", "", unix.MS_BIND, ""), unix.Mount("", "backups", "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
 	r.start(t, rigMachines...)
 	r.awaitCluster(t, "w", "a", "b")
 	r.awaitCluster(t, "s")
@@ -120,6 +124,9 @@ func (r *fixtureRig) checkRestorePoints(t *testing.T) {
 	lists("w", restorepoint.Backup, 3)
 	lists("w", restorepoint.Snapshot, 1)
 	lists("s", restorepoint.SiteCopy, 3)
+	if written, _ := filepath.Glob("backups/*/.pollux-verified"); len(written) > 0 {
+		t.Errorf("the backups are not read-only: %q", written)
+	}
 }
 
 func (r *fixtureRig) checkSnapshot(t *testing.T) {
