@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -124,6 +125,10 @@ func (r *fixtureRig) checkRestorePoints(t *testing.T) {
 	lists("w", restorepoint.Backup, 3)
 	lists("w", restorepoint.Snapshot, 1)
 	lists("s", restorepoint.SiteCopy, 3)
+	r.pollux(t, "a", "guest restore ledger --at %s --dry-run", time.Now().Format(time.RFC3339))
+	// A cluster that never had the guest rebuilds the list from the directory.
+	r.pollux(t, "s", "guest restore-points ledger --scan %s/backups", fixtureDir)
+	lists("s", restorepoint.Backup, 3)
 	if written, _ := filepath.Glob("backups/*/.pollux-verified"); len(written) > 0 {
 		t.Errorf("the backups are not read-only: %q", written)
 	}
