@@ -50,19 +50,19 @@ func TestReceiversAreChecked(t *testing.T) {
 		t.Fatalf("%+v: %v", r, r.Check())
 	}
 	for says, change := range map[string]func(*Receiver){
-		"receiver's name":       func(r *Receiver) { r.Name = "a b" },
-		"no kind":               func(r *Receiver) { r.Kind = "pigeon" },
-		"mail address":          func(r *Receiver) { r.To = []string{"ann@hospital.example\r\nBcc: all@hospital.example"} },
-		"1 to 20 addresses":     func(r *Receiver) { r.To = nil },
-		"a user and a password": func(r *Receiver) { r.User = "pollux" },
-		"protected connection":  func(r *Receiver) { r.User, r.Secret, r.Security = "pollux", "x", Plain },
-		"HOST:PORT":             func(r *Receiver) { r.Server = "mail.example:smtp" },
-		"time zone":             func(r *Receiver) { r.Zone = "Mars/North" },
-		"none in PEM":           func(r *Receiver) { r.CA = "x" },
-		"no severity":           func(r *Receiver) { r.Severities = append(r.Severities, "panic") },
-		"a reminder comes":      func(r *Receiver) { r.RemindSeconds = 1 },
-		"begins with https://":  func(r *Receiver) { r.Kind, r.Format, r.URL = Webhook, JSON, "file:///etc/passwd" },
-		"at least 8 characters": func(r *Receiver) { r.Kind, r.User, r.Secret = SNMP, "u", "short"; r.Complete() },
+		"receiver's name":                       func(r *Receiver) { r.Name = "a b" },
+		"unknown receiver kind":                 func(r *Receiver) { r.Kind = "pigeon" },
+		"mail address":                          func(r *Receiver) { r.To = []string{"ann@hospital.example\r\nBcc: all@hospital.example"} },
+		"1 to 20 addresses":                     func(r *Receiver) { r.To = nil },
+		"'s user and password":                  func(r *Receiver) { r.User = "pollux" },
+		"requires an encrypted connection":      func(r *Receiver) { r.User, r.Secret, r.Security = "pollux", "x", Plain },
+		"HOST:PORT":                             func(r *Receiver) { r.Server = "mail.example:smtp" },
+		"time zone":                             func(r *Receiver) { r.Zone = "Mars/North" },
+		"contains no PEM certificate":           func(r *Receiver) { r.CA = "x" },
+		"unknown severity":                      func(r *Receiver) { r.Severities = append(r.Severities, "panic") },
+		"the reminder interval must be between": func(r *Receiver) { r.RemindSeconds = 1 },
+		"begins with https://":                  func(r *Receiver) { r.Kind, r.Format, r.URL = Webhook, JSON, "file:///etc/passwd" },
+		"at least 8 characters":                 func(r *Receiver) { r.Kind, r.User, r.Secret = SNMP, "u", "short"; r.Complete() },
 	} {
 		r := good()
 		change(&r)
@@ -84,13 +84,13 @@ func TestNewReceiversAreCheckedMore(t *testing.T) {
 		r    Receiver
 		says string
 	}{
-		{hook("http://gateway.example/send", "token"), "protected connection"},
-		{hook("http://pollux:word@gateway.example/send", ""), "protected connection"},
+		{hook("http://gateway.example/send", "token"), "requires an encrypted connection"},
+		{hook("http://pollux:word@gateway.example/send", ""), "requires an encrypted connection"},
 		{hook("https://gateway.example/send", "token"), ""},
 		{hook("http://gateway.example/send", ""), ""},
 		{hook("http://127.0.0.1:8080/send", "token"), ""},
 		{log, "can't be used"},
-		{open, "over TLS only"},
+		{open, "requires TLS"},
 	} {
 		c.r.Complete()
 		if err := c.r.Check(); err != nil {
@@ -118,10 +118,10 @@ func TestTokensInPlaceOfPasswords(t *testing.T) {
 		t.Error("an older version would send without a login, or with the client's secret as a password")
 	}
 	for says, change := range map[string]func(*Receiver){
-		"begins with https://": func(r *Receiver) { r.TokenURL = "http://login.example/token" },
-		"the client's secret":  func(r *Receiver) { r.ClientSecret = "" },
-		"and no password":      func(r *Receiver) { r.Secret = "word" },
-		"protected connection": func(r *Receiver) { r.Security = Plain },
+		"begins with https://":             func(r *Receiver) { r.TokenURL = "http://login.example/token" },
+		"the client's secret":              func(r *Receiver) { r.ClientSecret = "" },
+		"and no password":                  func(r *Receiver) { r.Secret = "word" },
+		"requires an encrypted connection": func(r *Receiver) { r.Security = Plain },
 	} {
 		r := r
 		if change(&r); r.Check() == nil || !strings.Contains(r.Check().Error(), says) {

@@ -110,7 +110,7 @@ func (r *Receiver) Check() error {
 		return errors.New(strings.Replace(err.Error(), "a user's name", "a receiver's name", 1))
 	}
 	if !slices.Contains(Kinds, r.Kind) {
-		return fmt.Errorf("there is no kind of receivers %q; there are %v", plain.Short(string(r.Kind), shownMax), Kinds)
+		return fmt.Errorf("unknown receiver kind %q; the kinds are %v", plain.Short(string(r.Kind), shownMax), Kinds)
 	}
 	for _, f := range []struct {
 		what, value string
@@ -121,20 +121,20 @@ func (r *Receiver) Check() error {
 		{"the certificate", r.Certificate, caMax}, {"its key", r.Key, keyMax}, {"the token's URL", r.TokenURL, urlMax}, {"the client's ID", r.ClientID, addressMax}, {"the client's secret", r.ClientSecret, secretMax}, {"the scope", r.Scope, urlMax},
 	} {
 		if len(f.value) > f.most {
-			return fmt.Errorf("%s has %d bytes; at most %d are possible", f.what, len(f.value), f.most)
+			return fmt.Errorf("%s has %d bytes; the limit is %d", f.what, len(f.value), f.most)
 		}
 		if !utf8.ValidString(f.value) || !slices.Contains([]string{r.Template, r.CA, r.Certificate, r.Key}, f.value) && plain.Text(f.value) != f.value {
-			return fmt.Errorf("%s has characters that can't be seen, or is not UTF-8", f.what)
+			return fmt.Errorf("%s has unprintable characters, or is not UTF-8", f.what)
 		}
 	}
 	if r.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CA)) {
-		return errors.New("the file of certificates holds none in PEM")
+		return errors.New("the certificate file contains no PEM certificate")
 	}
 	if r.Heads && r.Kind != Email && r.Kind != Syslog {
-		return errors.New("heads of logs go by mail or syslog only")
+		return errors.New("log heads can only be sent by mail or syslog")
 	}
 	if (r.Certificate == "") != (r.Key == "") {
-		return errors.New("a certificate that is shown to the receiver needs its key, and a key its certificate")
+		return errors.New("a client certificate and its key must be set together")
 	}
 	return errors.Join(r.checkWay(), r.checkWishes())
 }
@@ -146,21 +146,21 @@ func (r *Receiver) CheckNew() error {
 	}
 	if u, err := url.Parse(r.URL); err == nil && u.Scheme == "http" && !IsOwn(u.Hostname()) {
 		if _, login := u.User.Password(); login || r.Secret != "" {
-			return errors.New("a secret goes over a protected connection only: give a URL that begins with https://, or leave the secret out")
+			return errors.New("a secret requires an encrypted connection: use a URL that begins with https://, or omit the secret")
 		}
 	}
 	if r.Certificate == "" {
 		return nil
 	}
 	if (r.Kind == Syslog || r.Kind == Collector && !r.HasURL()) && r.Security != TLS || r.Kind == Email && r.Security == Plain || r.Kind == SNMP {
-		return errors.New("a certificate is shown over TLS only")
+		return errors.New("a client certificate requires TLS")
 	}
 	pair, err := tls.X509KeyPair([]byte(r.Certificate), []byte(r.Key))
 	if err != nil {
-		return fmt.Errorf("the certificate that is shown to the receiver, or its key, can't be used: %w", err)
+		return fmt.Errorf("the client certificate or its key can't be used: %w", err)
 	}
 	if end := pair.Leaf.NotAfter; time.Now().After(end) {
-		return fmt.Errorf("the certificate that is shown to the receiver has ended on %s", end.Format(time.DateOnly))
+		return fmt.Errorf("the client certificate expired on %s", end.Format(time.DateOnly))
 	}
 	return nil
 }
@@ -177,21 +177,21 @@ func (r *Receiver) checkWay() error {
 		return r.checkEmail()
 	case Webhook:
 		if !slices.Contains(Formats, r.Format) {
-			return fmt.Errorf("there is no format %q; there are %v", plain.Short(r.Format, shownMax), Formats)
+			return fmt.Errorf("unknown format %q; the formats are %v", plain.Short(r.Format, shownMax), Formats)
 		}
 		if (r.Template != "") != (r.Format == Template) {
-			return fmt.Errorf("a template goes with the format %q, and with no other", Template)
+			return fmt.Errorf("a template must be used with the format %q, and only with it", Template)
 		}
 		return checkURL(r.URL)
 	case Heartbeat:
 		if every := r.Every(); every < everyLeast || every > everyMost {
-			return fmt.Errorf("a heartbeat comes every %v to %v, not every %v", everyLeast, everyMost, every)
+			return fmt.Errorf("the heartbeat interval must be between %v and %v, not %v", everyLeast, everyMost, every)
 		}
 		return checkURL(r.URL)
 	case Collector:
 		return r.checkCollector()
 	case Syslog:
-		if err := oneOf("syslog goes over", r.Security, TLS, TCP, UDP); err != nil {
+		if err := oneOf("syslog is sent with", r.Security, TLS, TCP, UDP); err != nil {
 			return err
 		}
 	case SNMP:
@@ -203,7 +203,7 @@ func (r *Receiver) checkWay() error {
 }
 
 func (r *Receiver) checkEmail() error {
-	if err := oneOf("mail goes with", r.Security, StartTLS, TLS, Plain); err != nil {
+	if err := oneOf("mail is sent with", r.Security, StartTLS, TLS, Plain); err != nil {
 		return err
 	}
 	if len(r.To) == 0 || len(r.To) > addressesMax {
@@ -212,7 +212,7 @@ func (r *Receiver) checkEmail() error {
 	for _, a := range append([]string{r.From}, r.To...) {
 		parsed, err := mail.ParseAddress(a)
 		if err != nil || parsed.Address != a || len(a) > addressMax || plain.Text(a) != a {
-			return fmt.Errorf("%q can't be a mail address; give one like ann@hospital.example", plain.Short(a, shownMax))
+			return fmt.Errorf("%q is not a valid mail address; specify one like ann@hospital.example", plain.Short(a, shownMax))
 		}
 	}
 	if r.TokenURL != "" || r.ClientID != "" || r.ClientSecret != "" {
@@ -220,17 +220,17 @@ func (r *Receiver) checkEmail() error {
 			return err
 		}
 	} else if (r.User == "") != (r.Secret == "") {
-		return errors.New("a mail server wants a user and a password, or neither")
+		return errors.New("the mail server's user and password must be set together")
 	}
 	if r.User != "" && r.Security == Plain {
-		return errors.New("a password goes over a protected connection only: use STARTTLS or TLS")
+		return errors.New("a password requires an encrypted connection: use STARTTLS or TLS")
 	}
 	return checkServer(r.Server)
 }
 
 func (r *Receiver) checkToken() error {
 	if u, err := url.Parse(r.TokenURL); err != nil || u.Scheme != "https" || u.Hostname() == "" {
-		return fmt.Errorf("the token's URL begins with https:// and a host, and this one does not: %q", plain.Short(r.TokenURL, shownMax))
+		return fmt.Errorf("the token's URL must begin with https:// and a host: %q", plain.Short(r.TokenURL, shownMax))
 	}
 	if r.User == "" || r.ClientID == "" || r.ClientSecret == "" || r.Secret != "" {
 		return errors.New("a token needs a user (the mailbox), a client's ID and the client's secret, and no password")
@@ -257,11 +257,11 @@ func (r *Receiver) checkSNMP() error {
 func (r *Receiver) checkWishes() error {
 	for _, s := range r.Severities {
 		if s != alarms.Act && s != alarms.Careful {
-			return fmt.Errorf("there is no severity %q; there are %s and %s", plain.Short(string(s), shownMax), alarms.Act, alarms.Careful)
+			return fmt.Errorf("unknown severity %q; use %s or %s", plain.Short(string(s), shownMax), alarms.Act, alarms.Careful)
 		}
 	}
 	if len(r.Severities) > 2 || len(r.Guests) > guestsMax || len(r.Hours) > hoursMax {
-		return fmt.Errorf("a receiver names at most 2 severities, %d guests and %d spans of hours", guestsMax, hoursMax)
+		return fmt.Errorf("a receiver has at most 2 severities, %d guests and %d time ranges", guestsMax, hoursMax)
 	}
 	for _, g := range r.Guests {
 		if err := names.Guest(g); err != nil {
@@ -269,10 +269,10 @@ func (r *Receiver) checkWishes() error {
 		}
 	}
 	if after := time.Duration(r.AfterSeconds) * time.Second; after < 0 || after > afterMax {
-		return fmt.Errorf("an alarm is passed on after 0 to %v, not after %v", afterMax, after)
+		return fmt.Errorf("the escalation delay must be between 0 and %v, not %v", afterMax, after)
 	}
 	if remind := time.Duration(r.RemindSeconds) * time.Second; remind > 0 && (remind < remindLeast || remind > afterMax) {
-		return fmt.Errorf("a reminder comes every %v to %v, not every %v", remindLeast, afterMax, remind)
+		return fmt.Errorf("the reminder interval must be between %v and %v, not %v", remindLeast, afterMax, remind)
 	}
 	_, err := r.Schedule()
 	return err
@@ -289,7 +289,7 @@ func checkServer(server string) error {
 	host, port, err := net.SplitHostPort(server)
 	n, perr := strconv.ParseUint(port, 10, 16)
 	if err != nil || perr != nil || n == 0 || host == "" || strings.ContainsAny(host, " /@") {
-		return fmt.Errorf("%q is no server; give HOST:PORT", plain.Short(server, shownMax))
+		return fmt.Errorf("%q is not a server address; specify HOST:PORT", plain.Short(server, shownMax))
 	}
 	return nil
 }
@@ -297,7 +297,7 @@ func checkServer(server string) error {
 func checkURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" {
-		return fmt.Errorf("a URL begins with https:// or http:// and a host, and this one does not: %q", plain.Short(shownURL(text), shownMax))
+		return fmt.Errorf("a URL must begin with https:// or http:// and a host: %q", plain.Short(shownURL(text), shownMax))
 	}
 	return nil
 }

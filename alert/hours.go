@@ -21,7 +21,7 @@ type span struct {
 	from, to int
 }
 
-const hoursForm = `give days and times like "mon-fri 08:00-18:00", "sat,sun 10:00-16:00" or "daily 22:00-06:00"`
+const hoursForm = `specify days and times like "mon-fri 08:00-18:00", "sat,sun 10:00-16:00" or "daily 22:00-06:00"`
 
 // Schedule reads the receiver's hours.
 func (r *Settings) Schedule() (Schedule, error) {
@@ -43,7 +43,7 @@ func (r *Settings) Schedule() (Schedule, error) {
 func parseSpan(text string) (s span, err error) {
 	fields := strings.Fields(strings.ToLower(text))
 	if len(fields) != 2 {
-		return s, fmt.Errorf("they have %d words in place of 2", len(fields))
+		return s, fmt.Errorf("they have %d words instead of 2", len(fields))
 	}
 	if s.days, err = schedule.ParseDays(fields[0]); err != nil {
 		return s, err
@@ -53,7 +53,7 @@ func parseSpan(text string) (s span, err error) {
 		s.to, err = schedule.ParseMinute(to)
 	}
 	if err == nil && (s.from == s.to || s.from == schedule.MinutesADay) {
-		err = fmt.Errorf("%q is no time", fields[1])
+		err = fmt.Errorf("%q is not a time", fields[1])
 	}
 	return s, err
 }

@@ -6,7 +6,7 @@ import "errors"
 // that is protected otherwise, they have to be given: whoever changes that may not know them, and must not come by them.
 func (r *Receiver) Keep(old Receiver) error {
 	if r.Kind != old.Kind {
-		return errors.New("a receiver of another kind keeps no secrets: remove the one there is, and add this one")
+		return errors.New("secrets can't be kept when the receiver's kind changes: remove the existing receiver, and add this one")
 	}
 	now := *r
 	now.URL, now.Secret, now.Privacy = old.URL, old.Secret, old.Privacy
@@ -18,7 +18,7 @@ func (r *Receiver) Keep(old Receiver) error {
 			return nil
 		}
 		if moved {
-			return errors.New("the list of certificates has changed: give the URL again")
+			return errors.New("the list of certificates has changed: specify the URL again")
 		}
 		r.URL = old.URL
 	}
@@ -27,7 +27,7 @@ func (r *Receiver) Keep(old Receiver) error {
 	}
 	if r.ClientID != "" {
 		if r.ClientSecret == "" && moved {
-			return errors.New("the server, its user or its protection has changed: give the client's secret again")
+			return errors.New("the server, its user or its encryption has changed: specify the client's secret again")
 		}
 		if r.ClientSecret == "" {
 			r.ClientSecret = old.ClientSecret
@@ -41,7 +41,7 @@ func (r *Receiver) Keep(old Receiver) error {
 		}
 	case old.Secret == "" || r.Kind == Email && r.User == "" || r.Kind == Collector: // none is needed
 	case moved:
-		return errors.New("the server, its user or its protection has changed: give the password again")
+		return errors.New("the server, its user or its encryption has changed: specify the password again")
 	default:
 		r.Secret = old.Secret
 		if r.Privacy == "" {

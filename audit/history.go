@@ -419,7 +419,7 @@ func (w *walk) run(ctx context.Context, parts []part, pieces []piece) error {
 		p := pieces[i]
 		f, done, err := parts[p.part].open()
 		if errors.Is(err, fs.ErrNotExist) {
-			return errors.New("its oldest segment was deleted meanwhile, as [events] in the configuration says: ask again")
+			return errors.New("its oldest segment was just deleted by retention ([events] in the configuration): try again")
 		}
 		if err != nil {
 			return err

@@ -251,7 +251,7 @@ func loadIndex(path string) (*index, error) {
 		return nil, err
 	}
 	if x.Damage != "" {
-		return nil, errors.New("the file was damaged: it may have been mended since")
+		return nil, errors.New("the file was damaged: it may have been repaired since")
 	}
 	x.saved = x.covered()
 	return x, nil

@@ -105,8 +105,7 @@ func (l *Log) begin(ctx context.Context, f file) error {
 		l.f, l.head, l.loaded, l.rows = nil, head{hash: genesis}, false, nil
 		var broken *Broken
 		if errors.As(err, &broken) {
-			err = fmt.Errorf("%w: nothing can be written to a damaged log; keep the file for the auditor, see what "+
-				"\"pollux events verify\" says, then move it away: a new one begins", err)
+			err = fmt.Errorf("%w: nothing can be written to a damaged log; keep the file for the auditor, run \"pollux events verify\", then move it away to start a new one", err)
 		}
 		return fmt.Errorf("open the event log %s: %w", l.path, explain(err))
 	}
@@ -283,7 +282,7 @@ func lockFile(ctx context.Context, f interface{ Fd() uintptr }, how int) error {
 func (l *Log) catchUp(kept []byte) error {
 	st, err := l.f.Stat()
 	if err != nil {
-		return fmt.Errorf("look at the file: %w", err)
+		return fmt.Errorf("inspect the file: %w", err)
 	}
 	if st.Size() == l.head.size {
 		return nil
@@ -371,7 +370,7 @@ func (l *Log) write(e Event) error {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return fmt.Errorf("%w: make room on its file system; nothing can be changed until then", err)
+		return fmt.Errorf("%w: free up disk space on its file system; nothing can be changed until then", err)
 	case errors.Is(err, unix.EIO):
 		return fmt.Errorf("%w: check the disk under the state directory", err)
 	}

@@ -219,7 +219,7 @@ func TestDiskFull(t *testing.T) {
 		return n, errors.Join(err, unix.ENOSPC)
 	}
 	err := l.Append(t.Context(), Event{Kind: Takeover})
-	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "make room") {
+	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "free up disk space") {
 		t.Fatalf("error %v", err)
 	}
 	if s, err := Verify(path); err != nil || s.Events != 1 {

@@ -8,7 +8,7 @@ import (
 )
 
 // errEvent says that this event can't be written, though the log can.
-var errEvent = errors.New("this is no event for the log")
+var errEvent = errors.New("invalid event")
 
 // failure says why and since when nothing can be written.
 type failure struct {

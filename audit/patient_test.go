@@ -54,7 +54,7 @@ func TestUnwritable(t *testing.T) {
 		}
 		now = now.Add(time.Hour)
 	}
-	if err := l.Unwritable(); err == nil || !strings.Contains(err.Error(), "make room") || l.failure.Load().since != now.Add(-2*time.Hour) {
+	if err := l.Unwritable(); err == nil || !strings.Contains(err.Error(), "free up disk space") || l.failure.Load().since != now.Add(-2*time.Hour) {
 		t.Errorf("%v", l.failure.Load())
 	}
 	f.write = nil

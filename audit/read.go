@@ -88,7 +88,7 @@ func VerifyWithProgress(path string, progress func(Summary) error) (Summary, err
 		err = later
 	case s.From > 1 && !trimmed:
 		err = &Broken{Line: 1, File: filepath.Base(segmentPath(path, s.From)), Reason: fmt.Sprintf(
-			"has sequence number %d, and no event says that what was before it has been deleted: a segment was taken away", s.From)}
+			"has sequence number %d, and no event records the deletion of earlier ones: a segment was removed", s.From)}
 	}
 	if err != nil {
 		return s, fmt.Errorf("verify the event log %s: %w", path, err)
@@ -304,7 +304,7 @@ func (s *scanner) tail(line []byte) *Broken {
 	b := &Broken{Line: s.line + 1, Offset: s.offset, File: s.file, Reason: notTorn(line, s.seq+1, s.offset)}
 	if b.Reason == "" && s.file == "" {
 		b.Torn = true
-		b.Reason = fmt.Sprintf("is the rest of an append of which a crash left %d bytes; the next writer cuts it off and logs that", len(line))
+		b.Reason = fmt.Sprintf("is an incomplete append of %d bytes, left by a crash; the next writer truncates it and logs that", len(line))
 	} else if b.Reason == "" {
 		b.Reason = "has no end, though another segment follows"
 	}

@@ -135,14 +135,14 @@ func (l *Log) readCounts() (counts, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read how often events have come again: %w", err)
+		return nil, fmt.Errorf("read the event repeat counts: %w", err)
 	}
 	var kept counts
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
 	if err := d.Decode(&kept); err != nil {
 		// It was damaged by somebody else: it is replaced as a whole.
-		err = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": fmt.Sprintf("%s is damaged: how often events had come again is lost", filepath.Base(l.countsPath()))}})
+		err = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": fmt.Sprintf("%s is damaged: the event repeat counts are lost", filepath.Base(l.countsPath()))}})
 		return nil, errors.Join(err, l.keepCounts(nil))
 	}
 	return kept, nil
@@ -151,19 +151,19 @@ func (l *Log) readCounts() (counts, error) {
 func (l *Log) keepCounts(c counts) error {
 	if len(c) == 0 {
 		if err := os.Remove(l.countsPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("take away what has been summed up: %w", err)
+			return fmt.Errorf("remove summarized repeat counts: %w", err)
 		}
 		return nil
 	}
 	b, err := json.Marshal(c)
 	if err != nil {
-		return fmt.Errorf("encode how often events have come again: %w", err)
+		return fmt.Errorf("encode the event repeat counts: %w", err)
 	}
 	if err := renameio.WriteFile(l.countsPath(), append(b, '\n'), 0o600, renameio.WithTempDir(filepath.Dir(l.path))); err != nil {
-		return fmt.Errorf("count an event that has come again: %w", explain(err))
+		return fmt.Errorf("count a repeated event: %w", explain(err))
 	}
 	if err := syncDir(filepath.Dir(l.path)); err != nil {
-		return fmt.Errorf("count an event that has come again: %w", explain(err))
+		return fmt.Errorf("count a repeated event: %w", explain(err))
 	}
 	return nil
 }

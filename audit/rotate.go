@@ -83,7 +83,7 @@ func (l *Log) follow() (bool, error) {
 func (l *Log) isClosedSegment() (bool, error) {
 	st, err := l.f.Stat()
 	if err != nil {
-		return false, fmt.Errorf("look at the file: %w", err)
+		return false, fmt.Errorf("inspect the file: %w", err)
 	}
 	segs, err := segmentsOf(l.path)
 	if err != nil {
@@ -159,7 +159,7 @@ func (l *Log) rotate() error {
 	next, err := openFile(l.path)
 	if err != nil { // for example, no inode is left: the log goes on in this file
 		if err := unix.Renameat2(unix.AT_FDCWD, to, unix.AT_FDCWD, l.path, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("go on with the segment that was closed last: %w", explain(err))
+			return fmt.Errorf("continue with the segment that was closed last: %w", explain(err))
 		}
 		if same, _ := sameFile(l.f, l.path); same {
 			return nil

@@ -200,7 +200,7 @@ func closeIf(f *os.File) error {
 func sameFile(f interface{ Stat() (fs.FileInfo, error) }, path string) (bool, error) {
 	st, err := f.Stat()
 	if err != nil {
-		return false, fmt.Errorf("look at the file: %w", err)
+		return false, fmt.Errorf("inspect the file: %w", err)
 	}
 	named, err := os.Lstat(path)
 	if err != nil {

@@ -56,7 +56,7 @@ func (l *Log) cut() (string, error) {
 	}
 	st, err := l.f.Stat()
 	if err != nil {
-		return "", fmt.Errorf("look at the file: %w", err)
+		return "", fmt.Errorf("inspect the file: %w", err)
 	}
 	if st.Size() < l.head.size {
 		return fmt.Sprintf("the file was cut from %d to %d bytes", l.head.size, st.Size()), nil
@@ -70,7 +70,7 @@ func (l *Log) cut() (string, error) {
 		return "", fmt.Errorf("read the first event: %w", err)
 	}
 	if string(end) != hashHead+l.head.hash+hashTail || begin[0] != '{' {
-		return "the file was cut, or written by somebody else", nil
+		return "the file was truncated, or written by another program", nil
 	}
 	return "", nil
 }

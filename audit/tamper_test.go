@@ -52,7 +52,7 @@ func TestVerifyNamesTheFirstBrokenLine(t *testing.T) {
 		{"a line of garbage", func(l [][]byte) [][]byte { l[4] = []byte("garbage\n"); return l }, 5, "not an event"},
 		{"an empty line", func(l [][]byte) [][]byte { l[4] = append([]byte("\n"), l[4]...); return l }, 5, "not an event"},
 		{"a huge line", func(l [][]byte) [][]byte { l[4] = []byte(strings.Repeat("x", 3*MaxLine) + "\n"); return l }, 5, "not an event"},
-		{"torn", func(l [][]byte) [][]byte { l[5] = l[5][:40]; return l }, 6, "crash left 40 bytes"},
+		{"torn", func(l [][]byte) [][]byte { l[5] = l[5][:40]; return l }, 6, "40 bytes, left by a crash"},
 		{"no end and no beginning", func(l [][]byte) [][]byte { l[5] = []byte("garbage"); return l }, 6, "not the beginning"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

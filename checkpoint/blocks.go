@@ -176,7 +176,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 		}
 		m.Data = append([]byte(nil), c.bytes(uint64(n))...)
 		if !c.short && xxh3.Hash(m.Data) != sum {
-			return nil, fmt.Errorf("%w: the copy of a range of a disk is not what its sender has summed up", ErrCorrupt)
+			return nil, fmt.Errorf("%w: checksum mismatch in a disk range", ErrCorrupt)
 		}
 		return m, c.end("copy of a range of a disk")
 	case kindBlockSums:

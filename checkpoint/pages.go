@@ -114,7 +114,7 @@ func parsePageMessage(k frameKind, p []byte) (Message, error) {
 			sum := c.u64()
 			m.Data = append([]byte(nil), c.bytes(PageSize)...)
 			if !c.short && PageSum(m.Data) != sum {
-				return nil, fmt.Errorf("%w: the copy of page %d is not what its sender has summed up", ErrCorrupt, m.Page)
+				return nil, fmt.Errorf("%w: checksum mismatch in page %d", ErrCorrupt, m.Page)
 			}
 		}
 		return m, c.end("copy of a page")

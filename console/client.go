@@ -57,7 +57,7 @@ func NewClient(socket string) *Client {
 func NewUserClient(at, token string) (*Client, error) {
 	name, address, _ := strings.Cut(at, "@")
 	if _, _, err := net.SplitHostPort(address); err != nil || names.Machine(name) != nil {
-		return nil, Errorf(CodeInvalid, "%q: give a member and its api_address, like a@10.77.1.1:7702", at)
+		return nil, Errorf(CodeInvalid, "%q: specify a member and its api_address, like a@10.77.1.1:7702", at)
 	}
 	var cluster string
 	var err error
@@ -193,23 +193,23 @@ func (c *Client) send(ctx context.Context, method, path string, header http.Head
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 			if method == http.MethodGet {
-				return nil, Errorf(CodeTimeout, "no answer from the daemon in time: %v", err)
+				return nil, Errorf(CodeTimeout, "no response from the daemon in time: %v", err)
 			}
-			return nil, Errorf(CodeUnknown, "the daemon has not answered in time; look at the guest's status before you ask again")
+			return nil, Errorf(CodeUnknown, "the daemon has not responded in time; check the guest's status before you retry")
 		}
 		if errors.Is(err, fs.ErrPermission) {
-			return nil, Errorf(CodeUnavailable, "no permission to talk to the daemon on %s: run it as root, or as the user that runs the daemon", c.where)
+			return nil, Errorf(CodeUnavailable, "permission denied on the daemon's socket %s: run the command as root, or as the user that runs the daemon", c.where)
 		}
 		if errors.Is(err, pki.ErrPeer) {
-			return nil, Errorf(CodeUnavailable, "who answers at %s is not whom the token is for: %v", c.where, err)
+			return nil, Errorf(CodeUnavailable, "the server at %s does not match the token: %v", c.where, err)
 		}
 		if c.token != "" {
-			return nil, Errorf(CodeUnavailable, "the daemon does not answer at %s (is api_address set there, and does no firewall stand between?): %v", c.where, err)
+			return nil, Errorf(CodeUnavailable, "the daemon is not responding at %s (check api_address there, and firewalls): %v", c.where, err)
 		}
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-			return nil, Errorf(CodeUnavailable, "the daemon does not answer on %s: it is not running. Start it with `systemctl start pollux`; a new machine needs `pollux setup` first", c.where)
+			return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: it is not running. Start it with `systemctl start pollux`; a new machine needs `pollux setup` first", c.where)
 		}
-		return nil, Errorf(CodeUnavailable, "the daemon does not answer on %s: %v", c.where, err)
+		return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: %v", c.where, err)
 	}
 	return resp, nil
 }
@@ -229,11 +229,11 @@ func answered[T any](resp *http.Response) (*T, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return nil, Errorf(CodeUnknown, "the daemon's answer broke off: %v", err)
+		return nil, Errorf(CodeUnknown, "the daemon's response was interrupted: %v", err)
 	}
 	v := new(T)
 	if err := json.Unmarshal(b, v); err != nil {
-		return nil, Errorf(CodeFailed, "the daemon's answer can't be read: %v", fmt.Errorf("%w", err))
+		return nil, Errorf(CodeFailed, "the daemon's response can't be read: %v", fmt.Errorf("%w", err))
 	}
 	return v, nil
 }

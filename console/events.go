@@ -124,7 +124,7 @@ func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged fun
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
-			return nil, Errorf(CodeUnavailable, "the daemon's answer broke off after %d events: %v", n, err)
+			return nil, Errorf(CodeUnavailable, "the daemon's response was interrupted after %d events: %v", n, err)
 		}
 		if isEvent(line) {
 			if err := fn(line); err != nil {
@@ -138,7 +138,7 @@ func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged fun
 		}
 		switch err := json.Unmarshal(line, &m); {
 		case err != nil:
-			return nil, Errorf(CodeFailed, "the daemon's answer can't be read: %v", err)
+			return nil, Errorf(CodeFailed, "the daemon's response can't be read: %v", err)
 		case m.Error != nil:
 			return nil, m.Error
 		case m.End != nil:
@@ -153,11 +153,11 @@ func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged fun
 func answeredError(resp *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return Errorf(CodeUnknown, "the daemon's answer broke off: %v", err)
+		return Errorf(CodeUnknown, "the daemon's response was interrupted: %v", err)
 	}
 	e := &Error{}
 	if err := json.Unmarshal(b, e); err != nil || e.Code == "" {
-		return Errorf(CodeFailed, "the daemon answered %s: %.200s", resp.Status, b)
+		return Errorf(CodeFailed, "the daemon returned %s: %.200s", resp.Status, b)
 	}
 	if n, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil {
 		e.RetryAfter = time.Duration(n) * time.Second

@@ -33,7 +33,7 @@ func ParsePlaces(text string) (Places, error) {
 		log, digits, _ := strings.Cut(place, ":")
 		n, err := strconv.ParseUint(digits, 10, 63)
 		if _, twice := p[log]; err != nil || log == "" || twice {
-			return nil, Errorf(CodeInvalid, "%q: give each log once with the number of an event, like a:120,b:88", text)
+			return nil, Errorf(CodeInvalid, "%q: specify each log once with an event number, like a:120,b:88", text)
 		}
 		p[log] = n
 	}
@@ -83,7 +83,7 @@ func (q *HistoryQuery) Selection() string {
 	say(q.Actor != "", "by %s", q.Actor)
 	say(len(q.Kinds) > 0, "of kind %s", strings.Join(q.Kinds, " or "))
 	say(q.About != "", "about %s", q.About)
-	say(q.Order != "", "of order %s", q.Order)
+	say(q.Order != "", "of operation %s", q.Order)
 	say(!q.Since.IsZero(), "since %s", q.Since.Format(time.RFC3339))
 	say(!q.Until.IsZero(), "until %s", q.Until.Format(time.RFC3339))
 	say(q.SinceReview, "since the last review")

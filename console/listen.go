@@ -30,7 +30,7 @@ func Listen(path string) (net.Listener, error) {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		if c, derr := net.Dial("unix", path); derr == nil {
 			c.Close()
-			return nil, fmt.Errorf("another daemon runs with this run_dir: it answers on %s", path)
+			return nil, fmt.Errorf("another daemon runs with this run_dir: it is listening on %s", path)
 		}
 		// Left behind by one that died.
 		if rerr := os.Remove(path); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {

@@ -36,7 +36,7 @@ func (g *Guest) Lockstep() (said []string) {
 		case p.Status == nil:
 		case p.Host == g.Primary && p.Status.Role == link.RolePrimary:
 			if l = p.Status.Lockstep; l == nil {
-				return []string{"It has checkpoints: its process is of an older release."}
+				return []string{"It uses checkpoints: its process runs an older release."}
 			}
 		case p.Host == g.Replica:
 			second = p.Status.SecondCopy
@@ -45,22 +45,22 @@ func (g *Guest) Lockstep() (said []string) {
 	us := func(v float64) time.Duration { return time.Duration(v * 1e3).Round(10 * time.Microsecond) }
 	switch {
 	case l == nil:
-		return []string{"It may have lockstep once it runs, and is protected."}
+		return []string{"It can use lockstep once it is running and protected."}
 	case l.State != link.InLockstep:
-		said = append(said, "It has checkpoints now: "+l.Why+".")
+		said = append(said, "It uses checkpoints now: "+l.Why+".")
 	case l.WaitUs > 0 && l.CheckpointUs > 0:
-		said = append(said, fmt.Sprintf("It is in lockstep now. An answer waits %v, and %v with checkpoints.", us(l.WaitUs), us(l.CheckpointUs)))
+		said = append(said, fmt.Sprintf("It is in lockstep now. A response waits %v, compared with %v with checkpoints.", us(l.WaitUs), us(l.CheckpointUs)))
 	default:
 		said = append(said, "It is in lockstep now.")
 	}
 	if second != nil && l.State == link.InLockstep {
-		said = append(said, fmt.Sprintf("Its second copy takes %.2f processors of %s.", second.Processors, g.Replica))
+		said = append(said, fmt.Sprintf("Its replica uses %.2f CPUs of %s.", second.Processors, g.Replica))
 	}
 	if l.Agreed+l.Differences+l.Late > 0 {
-		said = append(said, fmt.Sprintf("Answers of both copies: %d alike, %d different, %d late. %s.", l.Agreed, l.Differences, l.Late, saving(l.SavedSeconds)))
+		said = append(said, fmt.Sprintf("Responses of primary and replica: %d matching, %d different, %d late. %s.", l.Agreed, l.Differences, l.Late, saving(l.SavedSeconds)))
 	}
 	if l.Differed != "" {
-		said = append(said, "What differed first: "+l.Differed+".")
+		said = append(said, "First difference: "+l.Differed+".")
 	}
 	return said
 }

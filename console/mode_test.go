@@ -10,12 +10,12 @@ import (
 
 func TestWhatIsSaidOfLockstep(t *testing.T) {
 	for want, l := range map[string]*link.Lockstep{
-		"It has checkpoints: its process is of an older release.": nil,
-		"It is in lockstep now. An answer waits 200µs, and 500µs with checkpoints. Its second copy takes 0.75 processors of b. " +
-			"Answers of both copies: 9 alike, 2 different, 1 late. Lockstep has saved them 1.5s.": {
+		"It uses checkpoints: its process runs an older release.": nil,
+		"It is in lockstep now. A response waits 200µs, compared with 500µs with checkpoints. Its replica uses 0.75 CPUs of b. " +
+			"Responses of primary and replica: 9 matching, 2 different, 1 late. Lockstep has saved them 1.5s.": {
 			State: link.InLockstep, WaitUs: 201, CheckpointUs: 498, Agreed: 9, Differences: 2, Late: 1, SavedSeconds: 1.5,
 		},
-		"It has checkpoints now: why. Answers of both copies: 0 alike, 8 different, 0 late. Lockstep has cost them 4ms. What differed first: what.": {
+		"It uses checkpoints now: why. Responses of primary and replica: 0 matching, 8 different, 0 late. Lockstep has cost them 4ms. First difference: what.": {
 			State: "checkpoints", Why: "why", Differed: "what", Differences: 8, SavedSeconds: -0.004,
 		},
 	} {

@@ -53,7 +53,7 @@ func (c *Client) Screenshot(ctx context.Context, name string) ([]byte, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return nil, Errorf(CodeUnavailable, "the daemon's answer broke off: %v", err)
+		return nil, Errorf(CodeUnavailable, "the daemon's response was interrupted: %v", err)
 	}
 	return b, nil
 }

@@ -77,7 +77,7 @@ func (c *Client) OrderSeveral(ctx context.Context, r SeveralRequest) (*Several, 
 // MovesTo says whether a switchover is needed for the guest to run on a host, or why none would bring it there.
 func (g *Guest) MovesTo(host string) (bool, error) {
 	if g.Primary != host && g.Replica != "" && g.Replica != host { // without a replica the switchover says what is wrong
-		return false, Errorf(CodeRefused, "guest %s can only go to %s, which holds its replica, and not to %q; `pollux guest hosts` gives it other hosts", g.Name, g.Replica, host)
+		return false, Errorf(CodeRefused, "guest %s can only switch over to %s, which holds its replica, not to %q; `pollux guest hosts` changes its hosts", g.Name, g.Replica, host)
 	}
 	return g.Primary != host, nil
 }

@@ -65,24 +65,24 @@ func ParseStatusQuery(v url.Values) (q StatusQuery, err error) {
 			*list = strings.Split(strings.Join(v[key], ","), ",")
 		}
 		if len(*list) > queryValuesMax || slices.ContainsFunc(*list, func(s string) bool { return s == "" || len(s) > queryValueMax }) {
-			return q, Errorf(CodeInvalid, "%s: give up to %d values, each of 1 to %d bytes", key, queryValuesMax, queryValueMax)
+			return q, Errorf(CodeInvalid, "%s: specify up to %d values, each of 1 to %d bytes", key, queryValuesMax, queryValueMax)
 		}
 	}
 	if q.AtRisk, err = strconv.ParseBool(cmp.Or(v.Get("at_risk"), "false")); err != nil {
-		return q, Errorf(CodeInvalid, "at_risk: give true or false")
+		return q, Errorf(CodeInvalid, "at_risk: specify true or false")
 	}
 	if q.Limit, err = strconv.Atoi(cmp.Or(v.Get("limit"), "0")); err != nil || q.Limit < 0 {
-		return q, Errorf(CodeInvalid, "limit: give a number of guests, or 0 for all")
+		return q, Errorf(CodeInvalid, "limit: specify a number of guests, or 0 for all")
 	}
 	q.After = v.Get("after")
 	for _, pattern := range q.Guests {
 		if _, err := path.Match(pattern, ""); err != nil {
-			return q, Errorf(CodeInvalid, "guest %q is no name and no pattern: give one like ehr, ward-* or pc[0-9]", pattern)
+			return q, Errorf(CodeInvalid, "guest %q is not a name or pattern: specify one like ehr, ward-* or pc[0-9]", pattern)
 		}
 	}
 	for _, state := range q.States {
 		if !slices.Contains(health.States, state) {
-			return q, Errorf(CodeInvalid, "there is no state %q: give one of %s", state, strings.Join(health.States, ", "))
+			return q, Errorf(CodeInvalid, "unknown state %q: specify one of %s", state, strings.Join(health.States, ", "))
 		}
 	}
 	return q, nil

@@ -41,13 +41,13 @@ func TestStatusQuery(t *testing.T) {
 		"limit=1&state=protected":        "[ehr] &{4 2 ehr}",
 		"after=z":                        "[] &{4 4 }",
 		"host=d":                         "there is no host d",
-		"state=running":                  `there is no state "running"`,
-		"guest=[":                        "no name and no pattern",
-		"guest=":                         "guest: give up to 100",
-		"limit=-1":                       "limit: give a number",
-		"limit=1e99":                     "limit: give a number",
-		"at_risk=maybe":                  "at_risk: give true or false",
-		strings.Repeat("tag=many&", 101): "tag: give up to 100",
+		"state=running":                  `unknown state "running"`,
+		"guest=[":                        "not a name or pattern",
+		"guest=":                         "guest: specify up to 100",
+		"limit=-1":                       "limit: specify a number",
+		"limit=1e99":                     "limit: specify a number",
+		"at_risk=maybe":                  "at_risk: specify true or false",
+		strings.Repeat("tag=many&", 101): "tag: specify up to 100",
 	} {
 		values, _ := url.ParseQuery(query)
 		s := fourGuests()

@@ -17,8 +17,8 @@ import (
 const pauseMax = 10 * time.Second
 
 var (
-	errLongPause = fmt.Errorf("the guest would stand still for more than %v while its memory is copied: give it a replica, or leave the memory out", pauseMax)
-	errNotAlone  = errors.New("the guest has got a replica meanwhile, or runs here no more: give the order again")
+	errLongPause = fmt.Errorf("the guest would be paused for more than %v while its memory is copied: give it a replica, or snapshot only the disks", pauseMax)
+	errNotAlone  = errors.New("the guest now has a replica, or no longer runs here: run the command again")
 )
 
 // nextPause has the work that waits for the machine to stand still. There is one at a time.

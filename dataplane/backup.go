@@ -26,7 +26,7 @@ type backups struct {
 	cancel context.CancelCauseFunc
 }
 
-var errBackupStopped = errors.New("the backup was stopped by order")
+var errBackupStopped = errors.New("the backup was cancelled by a user")
 
 // stop gives up the backup under way, if any.
 func (b *backups) stop() {
@@ -43,7 +43,7 @@ func (b *backups) take(o link.Order, f *os.File, disks int) (files []*os.File, e
 	case b.last != nil && !b.last.Done:
 		return nil, errors.New("the guest's disks are being backed up already")
 	case f == nil || o.Disk < 0 || o.Disk >= disks || o.Files < 1 || o.Files > disks:
-		return nil, errors.New("the order to back up names no disk of the guest")
+		return nil, errors.New("the backup request names no disk of the guest")
 	case !o.Again: // the daemon may have ended before it had sent all files of the one before
 		b.closeAll()
 		b.path, b.files = o.Path, make([]*os.File, disks)

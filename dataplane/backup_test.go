@@ -125,7 +125,7 @@ func TestBackupOfAPair(t *testing.T) {
 
 		// The same by a connection, as the daemon writes a series of backups: the second one has nothing new.
 		dir := t.TempDir()
-		for n, note := range []string{"the whole disk", "disk0.2.qcow2: 0 MiB"} {
+		for n, note := range []string{"full backup", "disk0.2.qcow2: 0 MiB"} {
 			root, err := os.OpenRoot(dir)
 			if err != nil {
 				t.Fatal(err)

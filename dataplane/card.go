@@ -71,7 +71,7 @@ func (p *process) followCards(a pact.Assignment) {
 
 // noteSwitchFrames has the event log say once what a guest does to the network.
 func (p *process) noteSwitchFrames(f link.SwitchFrames) {
-	p.log.Warn("the guest sends frames that switches act upon: they are dropped", zap.Int("card", f.Card), zap.String("protocol", f.Protocol))
+	p.log.Warn("the guest sends switch control frames, which are dropped", zap.Int("card", f.Card), zap.String("protocol", f.Protocol))
 	p.events.Note(audit.Fault, map[string]any{"what": "network-card", "card": f.Card, "protocol": f.Protocol,
 		"reason": "the guest sends frames that switches act upon; they are dropped"})
 }

@@ -131,7 +131,7 @@ func (p *process) changeMedia(ctx context.Context) {
 		select {
 		case m := <-p.cdrom.changes:
 			if err := p.cdrom.change(m, p.machine.SetMedium); err != nil {
-				p.log.Error("change the medium in the guest's drive", zap.String("medium", m.Order.Path), zap.Error(err))
+				p.log.Error("change the ISO image in the guest's drive", zap.String("medium", m.Order.Path), zap.Error(err))
 			}
 			p.change("")
 		case <-ctx.Done():

@@ -101,7 +101,7 @@ func TestReadOnlyDisk(t *testing.T) {
 				r.until("protected", protectedBy(partyA))
 				return
 			}
-			r.until("a says why there is no replica", func(pact.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 can only be read") })
+			r.until("a says why there is no replica", func(pact.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })
 		})
 	}
 }

@@ -107,5 +107,5 @@ func TestHangingDiskIsLeft(t *testing.T) {
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}
-	a.awaitLogged(t, `"fault"`, "does not answer")
+	a.awaitLogged(t, `"fault"`, "is not responding")
 }

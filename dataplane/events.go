@@ -153,7 +153,7 @@ func (e *events) unwritten() bool { return e.scribes != nil && e.scribes.gone() 
 // takeScribe goes on with a scribe that the daemon has started.
 func (e *events) takeScribe(socket *os.File) {
 	if e.scribes == nil || socket == nil {
-		e.zap.Warn("a scribe that is of no use")
+		e.zap.Warn("unusable event log writer")
 		return
 	}
 	if err := e.scribes.replace(socket); err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errExportTime = errors.New("its time is over: give it more")
-	errForked     = errors.New("the replica is forked for a drill, a snapshot or another export: give the order again when that is over")
+	errExportTime = errors.New("it timed out: raise its time limit")
+	errForked     = errors.New("the replica is in use by a drill, a snapshot or another export: run the command again when that has finished")
 )
 
 // exports has the one of this process.
@@ -54,7 +54,7 @@ func (e *exports) tell(s *link.Status) {
 func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()
-		p.roles.Refused("the order to export has come without its socket or its limits")
+		p.roles.Refused("the export request lacks its socket or its limits")
 		return
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)

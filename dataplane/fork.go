@@ -120,7 +120,7 @@ func (p *forkProcess) run(origin *os.File) error {
 // comeLast has guests go first where the host is short of processors, and this process killed first where it is short of memory.
 func comeLast() error {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
-		return fmt.Errorf("make the fork the first to go when memory runs out: %w", err)
+		return fmt.Errorf("set the fork's OOM score: %w", err)
 	}
 	// It fails where the process is nicer already, or was built with cgo.
 	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, forkNice)

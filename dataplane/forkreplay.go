@@ -155,7 +155,7 @@ func (r *replay) outcome(cut error) link.Comparison {
 	case cut != nil:
 		return c.Ended(link.Incomplete, cut.Error())
 	case c.Bytes == 0:
-		return c.Ended(link.Incomplete, "the guest has answered nobody meanwhile")
+		return c.Ended(link.Incomplete, "the guest has sent no responses meanwhile")
 	default:
 		return c.Ended(link.Same, "")
 	}

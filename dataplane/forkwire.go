@@ -19,7 +19,7 @@ var neighbourMAC = net.HardwareAddr{0xfe, 'd', 'r', 'i', 'l', 'l'}
 func takeNamespace() error {
 	links, err := netlink.LinkList()
 	if err != nil {
-		return fmt.Errorf("look at the fork's network: %w", err)
+		return fmt.Errorf("inspect the fork's network: %w", err)
 	}
 	for _, l := range links {
 		if l.Attrs().Flags&net.FlagUp != 0 {
@@ -43,7 +43,7 @@ func wireFork(c link.ForkConfig) error {
 			err = netlink.AddrAdd(tap, &netlink.Addr{IPNet: &net.IPNet{IP: c.Neighbour.Addr().AsSlice(), Mask: net.CIDRMask(c.Neighbour.Bits(), c.Neighbour.Addr().BitLen())}})
 		}
 		if err != nil {
-			return fmt.Errorf("wire network card %d of the fork: %w", i, err)
+			return fmt.Errorf("wire NIC %d of the fork: %w", i, err)
 		}
 	}
 	return nil

@@ -58,11 +58,11 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 	for i, n := range cfg.Spec.Nets {
 		t, err := openTap(cfg.NetNS, cfg.Taps[i], tap.Options{Queues: n.QueuePairs(cfg.Spec.CPUs), USO: n.USO})
 		if err != nil {
-			return m, fmt.Errorf("network card %d: %w", i, err)
+			return m, fmt.Errorf("NIC %d: %w", i, err)
 		}
 		c, err := netConfig(n, t)
 		if err != nil {
-			return m, fmt.Errorf("network card %d: %w", i, err)
+			return m, fmt.Errorf("NIC %d: %w", i, err)
 		}
 		m.Nets = append(m.Nets, c)
 	}

@@ -99,7 +99,7 @@ func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 	d.tell(audit.Fault, detail(map[string]any{"reason": cause.Error()}))
 	heal := detail(map[string]any{"us": took.Microseconds()})
 	if back != nil {
-		heal["reason"] = "the guest has it, and the disk does not take it back: " + back.Error()
+		heal["reason"] = "the guest has the data, but it can't be written back to the disk: " + back.Error()
 	}
 	d.tell(audit.Heal, heal)
 	if worn {

@@ -25,7 +25,7 @@ const injectTries = 1000
 // inject has a page of this copy's memory break, by an operator's order. The event log has the order already.
 func (p *process) inject(d *link.Damage) {
 	if d == nil {
-		p.log.Warn("an order to damage nothing")
+		p.log.Warn("the fault request names no page")
 		return
 	}
 	how := vmm.Injection{Clean: d.State == link.PageClean, Dirty: d.State == link.PageDirty, Quiet: d.Quiet}

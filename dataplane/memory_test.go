@@ -169,7 +169,7 @@ func TestDamageWithoutReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.exited(t, link.ExitFailed)
-	if !strings.Contains(a.p.why, "no replica to heal it from") {
+	if !strings.Contains(a.p.why, "no replica to repair it from") {
 		t.Errorf("it ended because of %q", a.p.why)
 	}
 	a.awaitLogged(t, `"fault"`, `"memory"`)

@@ -12,14 +12,14 @@ import (
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
-var errForkTime = errors.New("the fork's time is over")
+var errForkTime = errors.New("the fork timed out")
 
 // serveFork has this replica forked for the process at the other end of a socket, which hears why if that can't be. The socket is this process's from
 // now on.
 func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()
-		p.roles.Refused("the order to fork has come without its socket or its limits")
+		p.roles.Refused("the fork request lacks its socket or its limits")
 		return
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)

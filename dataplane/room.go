@@ -50,9 +50,9 @@ func (s *shortage) lately(now time.Duration) bool {
 func (p *process) tellRoom(s *link.Status, now time.Duration) {
 	why := ""
 	if disk, _, err := p.machine.ShortOfRoom(); err != nil {
-		why = fmt.Sprintf("what the guest writes to disk %d waits for room: %v", disk, err)
+		why = fmt.Sprintf("the guest's writes to disk %d are waiting for disk space: %v", disk, err)
 	} else if err := p.store.Short(); err != nil {
-		why = fmt.Sprintf("the guest's copy waits for room: %v", err)
+		why = fmt.Sprintf("the guest's replica is waiting for disk space: %v", err)
 	}
 	p.mu.Lock()
 	began, over := p.room.look(now, why)
@@ -61,10 +61,10 @@ func (p *process) tellRoom(s *link.Status, now time.Duration) {
 	p.mu.Unlock()
 	switch {
 	case began:
-		p.log.Warn("no room for the guest's disks", zap.String("reason", why))
+		p.log.Warn("no disk space for the guest's disks", zap.String("reason", why))
 		p.events.Note(audit.Fault, map[string]any{"what": "room", "reason": why})
 	case over:
-		p.log.Info("there is room for the guest's disks again")
+		p.log.Info("the guest's disks have disk space again")
 		p.events.Note(audit.Heal, map[string]any{"what": "room", "seconds": took.Seconds()})
 	}
 }

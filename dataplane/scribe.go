@@ -98,7 +98,7 @@ func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() e
 		d := json.NewDecoder(bytes.NewReader(in.Bytes()))
 		d.UseNumber() // an epoch's number stays what it is
 		if err := d.Decode(&o); err != nil {
-			return fmt.Errorf("an order that is none: %w", err)
+			return fmt.Errorf("invalid request: %w", err)
 		}
 		w := scribeWord{ID: o.ID}
 		if err := write(log, o.Event, guest); err != nil {

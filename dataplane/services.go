@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
 
-var errNotHere = errors.New("the guest does not run here")
+var errNotHere = errors.New("the guest is not running here")
 
 // listenAgent makes the socket of the guest's agent. It answers only while the guest runs here.
 func (p *process) listenAgent() (err error) {

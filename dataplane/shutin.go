@@ -107,7 +107,7 @@ func handOver(cfg link.ProcessConfig, user int) error {
 				continue
 			}
 			if err := os.Lchown(filepath.Join(dir, e.Name()), user, user); err != nil {
-				return fmt.Errorf("give a mark to its writer: %w", err)
+				return fmt.Errorf("change the owner of a mark: %w", err)
 			}
 		}
 	}

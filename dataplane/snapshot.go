@@ -18,7 +18,7 @@ import (
 // forkLook is how often a snapshot looks whether the fork of a drill or an export has ended.
 const forkLook = 100 * time.Millisecond
 
-var errSnapshotRoom = errors.New("the guest has overwritten more meanwhile than this host's memory has room to keep: free memory there, or choose a quieter hour")
+var errSnapshotRoom = errors.New("the guest has overwritten more data meanwhile than this host's memory can buffer: free memory there, or retry when the guest is less busy")
 
 // snapshot is a backup with the guest's memory. Its moment is that of a fork, which this process reads itself. It is a store.Frozen.
 type snapshot struct {

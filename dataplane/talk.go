@@ -58,7 +58,7 @@ func (p *process) take(m link.Message) {
 		go p.events.takeScribe(m.File) // which has its log to open first
 	case m.Order != nil && m.Order.Kind == link.OrderMedium:
 		if !p.cdrom.take(m) {
-			p.log.Error("a change of the medium is dropped: those before it are not done yet", zap.String("medium", m.Order.Path))
+			p.log.Error("a CD-ROM change is dropped: earlier ones are still pending", zap.String("medium", m.Order.Path))
 		}
 	case m.Order != nil && m.Order.Kind == link.OrderPlug:
 		p.plugs.take(m)
@@ -79,7 +79,7 @@ func (p *process) take(m link.Message) {
 		select {
 		case p.orders <- m:
 		default:
-			why := m.Order.Kind + ": the orders before it are not done yet"
+			why := m.Order.Kind + ": earlier requests are still pending"
 			p.writesNothing(*m.Order, why)
 			p.roles.Refused(why)
 			if m.File != nil {
@@ -123,7 +123,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 		err = log(audit.Operator, detail)
 	}
 	if err != nil {
-		p.log.Error("an order is not followed: the event log can't be written", zap.String("order", o.Kind), zap.Error(err))
+		p.log.Error("a request is refused: the event log can't be written", zap.String("order", o.Kind), zap.Error(err))
 		why := "the event log can't be written: " + err.Error()
 		p.writesNothing(o, why)
 		p.change(why)
@@ -132,7 +132,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	e := p.roles.Engine()
 	if e == nil && (o.Kind == link.OrderSwitchover || o.Kind == link.OrderPowerButton || o.Kind == link.OrderKill || o.Kind == link.OrderBalloon ||
 		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease || o.Kind == link.OrderSuspend) {
-		p.roles.Refused(o.Kind + ": the guest does not run here")
+		p.roles.Refused(o.Kind + ": the guest is not running here")
 		p.writesNothing(o, errNotHere.Error())
 		return
 	}
@@ -142,7 +142,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderPowerButton:
 		p.powerButton()
 	case link.OrderReset:
-		p.reset(p.life.begin(0), "an operator ordered it", false)
+		p.reset(p.life.begin(0), "an operator requested it", false)
 	case link.OrderDump:
 		p.writeDump(o.Path, file)
 		file = nil
@@ -163,7 +163,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderExportStop:
 		p.exports.stop(o.Why)
 	case link.OrderKill:
-		e.Kill("by order")
+		e.Kill("on request")
 	case link.OrderBalloon:
 		p.setBalloon(o.MemoryBytes)
 	case link.OrderDamage:
@@ -179,7 +179,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderAcceptInconsistent:
 		p.roles.Accept(mark.Inconsistent)
 	default:
-		p.log.Warn("an order that this program does not know", zap.String("order", o.Kind))
+		p.log.Warn("a request that this version does not support", zap.String("order", o.Kind))
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 
 // Reasons for which a process thaws file systems.
 const (
-	thawLimit = "the time limit of the freeze was over"
+	thawLimit = "the freeze timed out"
 	thawMoved = "the guest has moved to another host"
 	thawEnds  = "the guest was to shut down"
 )

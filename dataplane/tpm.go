@@ -160,7 +160,7 @@ func (p *process) tellOfTPM(kind audit.Kind, why error) {
 	if !news {
 		return
 	}
-	p.log.Warn("trouble with the guest's TPM", zap.Bool("guest_told", kind == audit.Fault), zap.Error(why))
+	p.log.Warn("problem with the guest's TPM", zap.Bool("guest_told", kind == audit.Fault), zap.Error(why))
 	p.events.Note(kind, map[string]any{"what": "tpm", "reason": why.Error()})
 	if kind == audit.Fault {
 		p.change("the guest's TPM has failed: " + why.Error())

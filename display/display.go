@@ -102,7 +102,7 @@ func (e Event) moves() bool { return (e.DX != 0 || e.DY != 0) && e.Key == 0 && e
 func (e Event) Check() error {
 	switch {
 	case e.Key != 0 && !e.Key.Exists():
-		return fmt.Errorf("key %#x: no keyboard has it", uint8(e.Key))
+		return fmt.Errorf("key %#x: unknown key code", uint8(e.Key))
 	case e.Key.Modifier() != 0:
 		return fmt.Errorf("key %#x is a modifier: name it in hold", uint8(e.Key))
 	case e.Buttons > Left|Right|Middle:
@@ -117,9 +117,9 @@ func (e Event) Check() error {
 func (in Input) Check() error {
 	switch {
 	case len(in.Events) > MaxEvents:
-		return fmt.Errorf("%d events at once: at most %d are possible", len(in.Events), MaxEvents)
+		return fmt.Errorf("%d events in one request: the limit is %d", len(in.Events), MaxEvents)
 	case len(in.Events) > 0 && (in.Viewer == 0 || in.First == 0 || in.First > 1<<62):
-		return errors.New("give a random number as viewer, and as first the number of the first event, counted from 1")
+		return errors.New("set viewer to a random number, and first to the number of the first event, counted from 1")
 	}
 	for i, e := range in.Events {
 		if err := e.Check(); err != nil {

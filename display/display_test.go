@@ -248,9 +248,9 @@ func TestBadInput(t *testing.T) {
 	one := func(e event) display.Input { return display.Input{Viewer: 1, First: 1, Events: []event{{Key: 2}, e}} }
 	m := &displaytest.Machine{}
 	for want, in := range map[string]display.Input{
-		"no keyboard has it": one(event{Key: 0x60}), "is a modifier": one(event{Key: 0x2a}), "buttons 8": one(event{Buttons: 8}),
+		"unknown key code": one(event{Key: 0x60}), "is a modifier": one(event{Key: 0x2a}), "buttons 8": one(event{Buttons: 8}),
 		"moves the mouse by at most": one(event{DY: -32768}), "its wheel": one(event{Wheel: 8}),
-		"as viewer": {First: 1, Events: make([]event, 1)}, "65 events": {Viewer: 1, First: 1, Events: make([]event, 65)},
+		"set viewer to": {First: 1, Events: make([]event, 1)}, "65 events": {Viewer: 1, First: 1, Events: make([]event, 65)},
 	} {
 		if err := display.NewMonitor(m, display.Unprotected).Give(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)

@@ -98,7 +98,7 @@ func ParseStroke(text string) ([]Event, error) {
 		}
 		switch {
 		case k == 0:
-			return nil, fmt.Errorf("%q is no key: give a small letter, a digit or a name like enter, esc, f8, down or ctrl-alt-del", name)
+			return nil, fmt.Errorf("unknown key %q: specify a lower-case letter, a digit or a name like enter, esc, f8, down or ctrl-alt-del", name)
 		case e.Key != 0:
 			return nil, fmt.Errorf("%q: only ctrl, shift, alt, altgr and win can be held for another key", text)
 		case k.Modifier() != 0:

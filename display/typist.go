@@ -66,7 +66,7 @@ func (t *Typist) Add(e Event) error {
 		t.waiting[n-1].DX += e.DX
 		t.waiting[n-1].DY += e.DY
 	case n >= waitingMax:
-		return fmt.Errorf("%d events wait for the guest already", n)
+		return fmt.Errorf("%d events are already queued for the guest", n)
 	default:
 		t.waiting = append(t.waiting, e)
 	}

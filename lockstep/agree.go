@@ -60,7 +60,7 @@ func (a *agreement) whyNot() string {
 	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != pact.Protected || peer.Party != s.party:
 		return "the guest has no replica just now"
 	case peer.Crowded:
-		return peer.Party.Host + " needs its processors for its own guests"
+		return peer.Party.Host + " needs its CPUs for its own guests"
 	case !peer.Runs:
 		return "the replica's process on " + peer.Party.Host + " is of an older release"
 	}
@@ -104,7 +104,7 @@ func (a *agreement) follow() {
 	a.e.kick()
 	f := a.governor.Figures()
 	a.e.later = append(a.e.later, a.e.cfg.Host.Changed, func() {
-		a.e.log.Info("answers leave in another way", zap.String("by", string(now)), zap.String("why", f.Why), zap.String("differed", f.Differed))
+		a.e.log.Info("the replication mode changed", zap.String("by", string(now)), zap.String("why", f.Why), zap.String("differed", f.Differed))
 	})
 }
 

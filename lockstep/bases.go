@@ -140,7 +140,7 @@ func (b *bases) takenUp(id checkpoint.BaseID) {
 	defer e.unlock()
 	b.next, b.taken = checkpoint.BaseID{}, e.cfg.Now()
 	if err != nil {
-		e.log.Warn("begin the record of written disk regions anew", zap.Error(err))
+		e.log.Warn("begin the record of written disk regions again", zap.Error(err))
 	}
 }
 

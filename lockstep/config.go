@@ -154,10 +154,10 @@ const defaultDirtyBudget = 4096
 
 func (c *Config) setDefaults() error {
 	if c.Machine == nil || c.Host == nil || c.Dial == nil {
-		return errors.New("lockstep: machine, host and dial have to be given")
+		return errors.New("lockstep: machine, host and dial must be given")
 	}
 	if c.Self.IsZero() || c.Guest == "" {
-		return errors.New("lockstep: guest and own party have to be named")
+		return errors.New("lockstep: guest and own party must be named")
 	}
 	if c.Log == nil {
 		c.Log = zap.NewNop()
@@ -182,7 +182,7 @@ func (c *Config) setDefaults() error {
 	setInt(&c.ScrubPages, 128)
 	setInt(&c.ScrubBytes, 4<<20)
 	if c.Silence < 2*c.Heartbeat {
-		return fmt.Errorf("lockstep: silence (%v) has to be at least twice the heartbeat (%v)", c.Silence, c.Heartbeat)
+		return fmt.Errorf("lockstep: silence (%v) must be at least twice the heartbeat (%v)", c.Silence, c.Heartbeat)
 	}
 	return nil
 }

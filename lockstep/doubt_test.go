@@ -15,7 +15,7 @@ import (
 func TestADoubtStopsWhatIsLeaving(t *testing.T) {
 	for what, doubt := range map[string]func(*bench){
 		"somebody speaks of a higher term": func(b *bench) { b.e.Word(99) },
-		"this process stood still":         func(b *bench) { b.jump(time.Second) },
+		"this process was stalled":         func(b *bench) { b.jump(time.Second) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

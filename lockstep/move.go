@@ -63,7 +63,7 @@ func (t *twin) watchLinks(now time.Duration) {
 		t.watchStream(s, now)
 	}
 	for _, l := range t.calls.News(now) {
-		t.e.log.Info("link to the twin", zap.String("address", l.Address), zap.String("state", l.State), zap.String("why", l.Detail))
+		t.e.log.Info("link to the peer", zap.String("address", l.Address), zap.String("state", l.State), zap.String("why", l.Detail))
 		t.e.later = append(t.e.later, func() { t.cfg.Host.LinkChanged(l) }, t.cfg.Host.Changed)
 	}
 }

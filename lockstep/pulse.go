@@ -34,7 +34,7 @@ func (e *Engine) gapAt(now time.Duration) bool {
 	if !e.begun || e.over || now-e.lastPulse <= e.cfg.Silence {
 		return false
 	}
-	e.log.Warn("this process stood still", zap.Duration("for", now-e.lastPulse))
+	e.log.Warn("this process was stalled", zap.Duration("for", now-e.lastPulse))
 	e.lastPulse = now
 	e.twin.stoodStill(now)
 	e.step(core.OwnGap{})

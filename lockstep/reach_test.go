@@ -70,7 +70,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 		b.begin()
 		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
 		b.until("the refusal shows", func() bool {
-			return strings.Contains(b.status().Detail, "no stream to the replica on b: the replica refuses: no kernel")
+			return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: the replica refuses: no kernel")
 		})
 		b.r.get(func() { b.r.refuse = "" })
 		b.until("it is being filled, or is whole", func() bool { m := b.status().Mode; return m == "syncing" || m == "protected" })
@@ -81,7 +81,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 		b.r.get(func() { b.r.gone = true })
 		b.r.cut()
 		b.untilMode("solo")
-		b.until("the loss shows", func() bool { return strings.Contains(b.status().Detail, "no stream to the replica on b: ") })
+		b.until("the loss shows", func() bool { return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: ") })
 		b.e.SetPeer(link.Peer{})
 		if s := b.status(); s.Detail != "" {
 			t.Errorf("nobody is called any more: %q", s.Detail)

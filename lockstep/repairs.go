@@ -146,7 +146,7 @@ func (r *repairs) mend(page uint32) {
 		e.stats.add(phaseHeal, took)
 		e.kick() // a checkpoint may have waited for it
 		e.mu.Unlock()
-		e.log.Warn("a damaged page of guest memory has been healed", zap.Uint32("page", page), zap.Duration("took", took))
+		e.log.Warn("a damaged page of guest memory was repaired", zap.Uint32("page", page), zap.Duration("took", took))
 		e.cfg.Host.Healed(int(page), took)
 	})
 }
@@ -217,7 +217,7 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	e.epochs.Resend()
 	e.step(core.PagesLost{})
 	e.kick()
-	e.log.Error("the replica's copies of pages are of no use: they are sent again", zap.Uint32s("pages", m.Pages), zap.Bool("differs", m.Differs))
+	e.log.Error("resending pages that are unusable on the replica", zap.Uint32s("pages", m.Pages), zap.Bool("differs", m.Differs))
 	e.later = append(e.later, func() { e.cfg.Host.ReplicaLost(m.Pages, m.Differs) })
 	return nil
 }
@@ -244,7 +244,7 @@ func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	if m.Differs {
 		e.stats.diskDiverged += uint64(bytes)
 	}
-	e.log.Error("ranges of the replica's disk are of no use: they are sent again", zap.Uint8("disk", m.Disk), zap.Bool("differs", m.Differs),
+	e.log.Error("resending disk ranges that are unusable on the replica", zap.Uint8("disk", m.Disk), zap.Bool("differs", m.Differs),
 		zap.Int64("first", m.Ranges[0].Offset), zap.Int64("bytes", bytes))
 	e.later = append(e.later, func() { e.cfg.Host.ReplicaDiskLost(int(m.Disk), m.Ranges, m.Differs) })
 	return nil

@@ -66,6 +66,6 @@ func (t *twin) fillFailed(s *stream, err error) {
 // filled notes how the replica's disks were filled.
 func (t *twin) filled(f *fill.Fill) {
 	if t.howFilled = f.Summary(); t.howFilled != "" {
-		t.e.log.Info("the replica's disks are filled", zap.String("how", t.howFilled))
+		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.howFilled))
 	}
 }

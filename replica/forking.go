@@ -11,9 +11,9 @@ import (
 
 // Why a Side drops a fork.
 var (
-	errTakesOver = errors.New("this host takes the guest over, which goes first")
-	errRefilled  = errors.New("the replica is being filled anew")
-	errNoReplica = errors.New("the replica has ended")
+	errTakesOver = errors.New("the guest is failing over to this host, which takes priority")
+	errRefilled  = errors.New("the replica is resynchronizing")
+	errNoReplica = errors.New("the replica has exited")
 	errNewerFork = errors.New("another fork has taken its place")
 )
 
@@ -23,7 +23,7 @@ func (s *Side) Fork(o *fork.Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if state := s.core.State(); s.closed || state != core.Replica {
-		o.Drop(fmt.Errorf("this host has no whole replica of the guest just now (%s)", state))
+		o.Drop(fmt.Errorf("this host currently has no complete replica of the guest (%s)", state))
 		return
 	}
 	s.dropFork(errNewerFork)

@@ -299,7 +299,7 @@ func TestNoForkOfWhatIsNoReplica(t *testing.T) {
 	r := newForkRig(t, 1)
 	r.takesOver()
 	conn, _, _ := r.order(1 << 20)
-	if _, err := fork.Open(conn, 0); err == nil || !strings.Contains(err.Error(), "no whole replica") {
+	if _, err := fork.Open(conn, 0); err == nil || !strings.Contains(err.Error(), "no complete replica") {
 		t.Errorf("a fork of a primary: %v", err)
 	}
 }

@@ -233,7 +233,7 @@ func (m *Machine) onPause() func(*Pause) bool {
 // tellPower passes a power event on.
 func (m *Machine) tellPower(e platform.PowerEvent) {
 	if b := m.branch.Load(); b != nil {
-		b.to.Stuck("the guest stands still after this: " + e.String())
+		b.to.Stuck("the guest is paused after this: " + e.String())
 	} else if m.cfg.OnPower != nil {
 		go m.cfg.OnPower(e)
 	}

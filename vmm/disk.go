@@ -123,7 +123,7 @@ func (w *diskWatch) short(disk int, why error) {
 	w.waited = true
 	w.mu.Unlock()
 	if !known {
-		w.log.Warn("what the guest writes waits for room on the host; later waits are not logged", zap.Int("disk", disk), zap.Error(why),
+		w.log.Warn("the guest's writes are waiting for disk space on the host; later waits are not logged", zap.Int("disk", disk), zap.Error(why),
 			zap.String("advice", diskAdvice("write", unix.ENOSPC)))
 	}
 }
@@ -153,9 +153,9 @@ func diskAdvice(op string, errno unix.Errno) string {
 	case op == "flush":
 		return "writes that the guest takes for durable may be lost on this host: move the guest to the other host or restore it, and replace the storage"
 	case blockfile.NoRoom(errno):
-		return "make room on the file system that holds the image; the guest's disk is larger than what is there"
+		return "free up disk space on the file system that holds the image; the guest's disk is larger than what is there"
 	case errno == unix.EROFS:
-		return "the file system that holds the image is read-only: look at the kernel's log for why"
+		return "the file system that holds the image is read-only: check the kernel's log for why"
 	}
-	return "look at the kernel's log for the storage under the image, and replace it"
+	return "inspect the kernel's log for the storage under the image, and replace it"
 }

@@ -28,7 +28,7 @@ func TestDiskErrorsAreLoggedOnceAKind(t *testing.T) {
 	if logs.Len() != 4 || told != 12 {
 		t.Errorf("%d lines, %d calls", logs.Len(), told)
 	}
-	for i, want := range []string{"make room", "kernel's log", "kernel's log", "durable"} {
+	for i, want := range []string{"free up disk space", "kernel's log", "kernel's log", "durable"} {
 		if got := fmt.Sprint(logs.All()[i].ContextMap()["advice"]); !strings.Contains(got, want) {
 			t.Errorf("line %d advises %q", i, got)
 		}

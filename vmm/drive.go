@@ -56,7 +56,7 @@ func (m *Machine) addDrive(host *pci.Host) error {
 		d, err = virtio.NewDrive(m, host, driveSerial, c.Media[0], failed)
 	}
 	if err != nil {
-		return fmt.Errorf("make the drive: %w", err)
+		return fmt.Errorf("create the drive: %w", err)
 	}
 	m.devices.drives, m.devices.all = d, append(m.devices.all, d)
 	return nil

@@ -36,7 +36,7 @@ type damagedPage struct {
 }
 
 // errGaveUp says that nobody will mend a damaged page.
-var errGaveUp = errors.New("it is not going to be mended")
+var errGaveUp = errors.New("it will not be repaired")
 
 // inRAM says whether a guest-physical address is backed by RAM.
 func (m *Machine) inRAM(gpa uint64) bool { return m.ram.Contains(gpa, 1) }
@@ -327,7 +327,7 @@ func (v *vcpu) awaitHeal() {
 // been discarded since it was found damaged stays as it is.
 func (m *Machine) Heal(page int, data []byte) error {
 	if err := m.ram.Mend(page, data); err != nil {
-		return fmt.Errorf("heal a page of guest memory: %w", err)
+		return fmt.Errorf("repair a page of guest memory: %w", err)
 	}
 	m.healed(page)
 	return nil

@@ -170,7 +170,7 @@ func (m *Machine) diskOverdue(waits bool) {
 	defer g.Unlock()
 	if waits {
 		if g.overdue++; g.overdue == 1 {
-			m.log.Warn("the guest stands still: a request to one of its disks has waited for too long")
+			m.log.Warn("the guest is paused: a request to one of its disks has timed out")
 			m.devices.watchdog.Suspend()
 			m.callOut()
 		}
@@ -179,7 +179,7 @@ func (m *Machine) diskOverdue(waits bool) {
 	if g.overdue--; g.overdue > 0 {
 		return
 	}
-	m.log.Info("the guest's disks answer again")
+	m.log.Info("the guest's disks are responding again")
 	if !m.devices.suspended {
 		_ = m.devices.watchdog.Activate() // it never fails
 	}
@@ -348,7 +348,7 @@ func (m *Machine) pauseHere() {
 // activateOrCrash lets the devices go on. The device lock is held.
 func (m *Machine) activateOrCrash() {
 	if err := m.activate(); err != nil {
-		m.hostFault(fmt.Errorf("a device does not go on: %w", err))
+		m.hostFault(fmt.Errorf("a device does not continue: %w", err))
 	}
 }
 

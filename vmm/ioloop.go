@@ -40,10 +40,10 @@ func newIOLoop(lock sync.Locker) (*ioLoop, error) {
 	l := &ioLoop{lock: lock, registered: make(map[int32]*registration), done: make(chan struct{})}
 	var err error
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("make an epoll instance: %w", err)
+		return nil, fmt.Errorf("create an epoll instance: %w", err)
 	}
 	if l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
-		return nil, errors.Join(fmt.Errorf("make an eventfd: %w", err), unix.Close(l.epoll))
+		return nil, errors.Join(fmt.Errorf("create an eventfd: %w", err), unix.Close(l.epoll))
 	}
 	if _, err := l.add(l.wake, func() {}); err != nil {
 		return nil, errors.Join(err, unix.Close(l.epoll), unix.Close(l.wake))

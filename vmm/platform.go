@@ -43,7 +43,7 @@ func (m *Machine) Output() platform.Output {
 func (m *Machine) Notify(addr uint64, fn func()) (platform.Registration, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("make an eventfd for %#x: %w", addr, err)
+		return nil, fmt.Errorf("create an eventfd for %#x: %w", addr, err)
 	}
 	if err := m.vm.AddIOEvent(addr, fd); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))

@@ -137,7 +137,7 @@ func (m *Machine) Remove(slot int) error {
 	net, isNet := device.(*virtio.Net)
 	if !(isDisk && d.disks.dropLast(disk) || isNet && d.nets.dropLast(net)) {
 		m.Unlock()
-		return fmt.Errorf("slot %d has neither the last disk nor the last network card", slot)
+		return fmt.Errorf("slot %d has neither the last disk nor the last NIC", slot)
 	}
 	if p.shows(slot) {
 		p.show(slot, false)

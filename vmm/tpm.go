@@ -19,7 +19,7 @@ func (m *Machine) addTPM(disk int, w *diskWatch) error {
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("make the TPM: %w", err)
+		return fmt.Errorf("create the TPM: %w", err)
 	}
 	m.devices.tpm, m.devices.all = t, append(m.devices.all, t)
 	return nil

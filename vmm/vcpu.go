@@ -135,7 +135,7 @@ func (v *vcpu) pin() {
 		}
 	}
 	if err := unix.SchedSetaffinity(0, &one); err != nil {
-		v.m.log.Warn("a vCPU's thread is not tied to a processor", zap.Int("vcpu", v.id), zap.Error(err))
+		v.m.log.Warn("a vCPU's thread is not pinned to a CPU", zap.Int("vcpu", v.id), zap.Error(err))
 	}
 }
 
@@ -234,13 +234,13 @@ func (v *vcpu) dispatch() {
 		}
 	case kvm.ExitHLT, kvm.ExitIntr, kvm.ExitIRQWindow:
 	case kvm.ExitFailEntry:
-		v.crash("the processor refuses the guest's state", zap.Uint64("reason", v.kvm.Detail()[0]))
+		v.crash("the CPU rejects the guest's state", zap.Uint64("reason", v.kvm.Detail()[0]))
 	case kvm.ExitInternalError:
 		if v.fetchFault() {
 			return
 		}
 		d := v.kvm.Detail()
-		v.crash("KVM can't go on with an instruction of the guest", zap.Uint64("suberror", d[0]&0xffff_ffff))
+		v.crash("KVM can't continue with an instruction of the guest", zap.Uint64("suberror", d[0]&0xffff_ffff))
 	default:
 		v.crash("KVM returns for a reason that is not known here", zap.Uint32("exit", uint32(exit)))
 	}

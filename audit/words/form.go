@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/pollux-ha/pollux/audit"
@@ -23,7 +24,7 @@ type event struct{ audit.Event }
 
 // say fills a form. {guest}, {member}, {actor} and {term} are the event's own, with {member} the one in whose log it is; any other {key}
 // is of its detail, and so is {.member}. A value is quoted if it could pass for more than one word, unless it is asked for as {key:text}.
-// {key:host} is the host of a process. What stands in [brackets] is left out if one of its values is missing.
+// {key:host} is the host of a process, and {key:ms} a timeout. What stands in [brackets] is left out if one of its values is missing.
 func (e *event) say(form string) string {
 	var b strings.Builder
 	for form != "" {
@@ -56,7 +57,12 @@ func (e *event) fill(form string) (text string, whole bool) {
 		case v == "":
 			whole = false
 			b.WriteString("?")
+		case how == "ms":
+			b.WriteString(timeout(v))
 		case how == "text":
+			if key == "what" || key == "state" {
+				v = storedPhrases.Replace(v)
+			}
 			b.WriteString(plain.Short(strings.TrimRight(v, ". "), textBytes))
 		case how == "host":
 			host, _, _ := strings.Cut(v, "/")
@@ -66,6 +72,18 @@ func (e *event) fill(form string) (text string, whole bool) {
 		}
 	}
 	return b.String(), whole
+}
+
+// timeout formats a setting in milliseconds, where 0 selects the default.
+func timeout(ms string) string {
+	switch n, err := strconv.ParseUint(ms, 10, 32); {
+	case err != nil:
+		return Word(plain.Short(ms, nameBytes))
+	case n == 0:
+		return "the default"
+	default:
+		return (time.Duration(n) * time.Millisecond).String()
+	}
 }
 
 // value is what a key of a form stands for; "": it is missing.

@@ -12,7 +12,7 @@ import (
 var undeclared = map[string]opinfo.Audit{
 	"log in":                   {Verb: "log in", Past: "logged in", Object: "at {member}[ as {role}]"},
 	"log out":                  {Verb: "log out", Past: "logged out", Object: "at {member}"},
-	"go on without a majority": {Verb: "go on", Past: "went on", Object: "without a majority[, giving up {given_up}][, accepting the loss of {accepted_loss}]"},
+	"go on without a majority": {Verb: "continue", Past: "continued", Object: "without quorum[, removing {given_up}][, accepting the loss of {accepted_loss}]"},
 }
 
 func wording(what string) opinfo.Audit { return cmp.Or(opinfo.Of(what).Audit, undeclared[what]) }
@@ -29,7 +29,7 @@ func (e *event) phrase() (to, done string) {
 	case strings.HasPrefix(what, "agent "):
 		p = opinfo.Audit{Verb: "send", Past: "sent", Object: "{what} to {guest}"}
 	default:
-		p = opinfo.Audit{Verb: "carry out", Past: "carried out", Object: "{what}[ for {guest}][ for {name}]"}
+		p = opinfo.Audit{Verb: "run", Past: "ran", Object: "{what}[ for {guest}][ for {name}]"}
 	}
 	rest := " " + e.say(p.Object)
 	if e.Detail["force"] == true {
@@ -54,19 +54,19 @@ func (e *event) who() string {
 	case !is:
 		return e.say("{actor}")
 	case e.has("operator"):
-		return Word(strings.TrimPrefix(e.text("operator"), userPrefix)) + " (says " + Word(member) + ")"
+		return Word(strings.TrimPrefix(e.text("operator"), userPrefix)) + " (according to " + Word(member) + ")"
 	}
-	return "the member " + Word(member)
+	return "member " + Word(member)
 }
 
 // where says from where the actor has asked.
 func (e *event) where() string {
 	if e.text("address") != "socket" {
-		return e.say("[, from {address}][ (which says for {forwarded_for})][, through {.member}]")
+		return e.say("[, from {address}][ (forwarded for {forwarded_for})][, through {.member}]")
 	}
-	at := e.say(", at the socket of {member}")
+	at := e.say(", on the local socket of {member}")
 	if e.has("member") {
-		at = e.say(", at the socket of {.member}")
+		at = e.say(", on the local socket of {.member}")
 	}
 	if e.has("login_uid") && e.text("login_uid") != e.text("uid") {
 		return at + e.say(" (logged in as user ID {login_uid})")
@@ -78,7 +78,7 @@ func order(e *event) string {
 	to, done := e.phrase()
 	switch what := e.text("what"); {
 	case e.has("order") || what == "": // a guest's process has written it
-		return e.say("the process of {guest} on {member} got an order[, {order}][: {outcome}][: {what:text}][: {reason:text}]")
+		return e.say("the process of {guest} on {member} received a request[, {order}][: {outcome}][: {what:text}][: {reason:text}]")
 	case what == "log in" && !e.has("address"):
 		return e.who() + " " + done + e.say("[, from {from}]")
 	case what == "log in":
@@ -86,22 +86,22 @@ func order(e *event) string {
 	case !Knows(what) && strings.HasPrefix(what, "the guest"): // a step of a stop
 		return e.say("{guest} on {member}: {what:text}[: {reason:text}]")
 	}
-	return e.who() + " ordered to " + to + e.where()
+	return e.who() + " requested to " + to + e.where()
 }
 
 func outcome(e *event) string {
 	to, done := e.phrase()
 	if e.Detail["dry_run"] == true {
-		to += " (a dry run)"
+		to += " (dry run)"
 	}
 	switch e.text("outcome") {
 	case "done":
 		return e.who() + " " + done + e.where()
 	case "begun":
-		return e.who() + " began to " + to + " and did not wait" + e.where()
+		return e.who() + " started to " + to + " without waiting" + e.where()
 	}
 	return e.who() + " tried to " + to + e.where() + e.by("outcome", map[string]string{
-		"":        ", and nobody knows what has come of it",
+		"":        ", and the outcome is unknown",
 		"refused": ", and was refused",
 		"failed":  ", and it failed",
 	}) + e.say("[: {reason:text}]")

@@ -2,18 +2,18 @@ package words
 
 func logSeal(e *event) string {
 	if e.text("what") == "accepted" {
-		return e.who() + e.say(" accepted what {name} has done to its log") + e.where() + e.say(": {reason:text}")
+		return e.who() + e.say(" accepted the changes to the log of {name}") + e.where() + e.say(": {reason:text}")
 	}
 	if e.text("what") == "sent-out" && e.has("error") {
-		return e.say("{member} can't send the heads of the logs to {to}: {error:text}")
+		return e.say("{member} can't send the log heads to {to}: {error:text}")
 	}
 	return e.by("what", map[string]string{
-		"":             "{member} noted about sealed logs: {what}[: {reason:text}]",
-		"key":          "{member} noted the key with which {.member} seals its logs: {key}",
-		"begun-anew":   "{member} seals its files anew, as {log}: {reason:text}",
-		"rewritten":    "{member} found that {.member} has not kept to what it had signed: {reason:text}",
+		"":             "{member} recorded a log sealing event: {what}[: {reason:text}]",
+		"key":          "{member} recorded the log sealing key of {.member}: {key}",
+		"begun-anew":   "{member} started a new sealed log, {log}: {reason:text}",
+		"rewritten":    "{member} found that the log of {.member} contradicts its signed head: {reason:text}",
 		"withheld":     "{member} can't cosign: {reason:text}",
-		"copy-damaged": "{member} put its copy of {log} aside: {reason:text}",
-		"sent-out":     "{member} sent the heads of the logs to {to}",
+		"copy-damaged": "{member} set aside its copy of {log}: {reason:text}",
+		"sent-out":     "{member} sent the log heads to {to}",
 	})
 }

@@ -24,7 +24,7 @@ func Sentence(of audit.Event) string {
 	e := &event{of}
 	tell, known := kinds[e.Kind]
 	if !known { // a later version has written it
-		tell = form("{member} noted an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
+		tell = form("{member} recorded an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
 	}
 	return tell(e) + e.repeats()
 }
@@ -32,37 +32,37 @@ func Sentence(of audit.Event) string {
 // kinds has a sentence for each kind of event.
 var kinds = map[audit.Kind]func(*event) string{
 	audit.DaemonStart: form("the daemon of {member} started[, version {version}]"),
-	audit.DaemonStop:  form("the daemon of {member} ended"),
+	audit.DaemonStop:  form("the daemon of {member} stopped"),
 	audit.GuestStart:  guestStart,
 	audit.GuestStop:   form("{guest} stopped on {member}[: {reason:text}]"),
-	audit.GuestReset:  form("{guest} booted again on {member}[: {reason:text}]"),
-	audit.GuestKept:   form("{guest} has crashed, and stands still on {member}[: {reason:text}]"),
+	audit.GuestReset:  form("{guest} rebooted on {member}[: {reason:text}]"),
+	audit.GuestKept:   form("{guest} crashed and is paused on {member}[: {reason:text}]"),
 	audit.GuestCrash:  form("{guest} crashed on {member}[: {reason:text}]"),
 	audit.GuestDump:   unlessError("the memory of {guest} was written to {path} on {member}", "the memory of {guest} could not be written to {path} on {member}"),
 	audit.GuestBackup: unlessError("the disks of {guest} were copied to {path} on {member}", "the disks of {guest} could not be copied to {path} on {member}"),
-	audit.GuestExport: form("the export of the disks of {guest} on {member} is over[: {reason:text}]"),
+	audit.GuestExport: form("the disk export of {guest} on {member} ended[: {reason:text}]"),
 	audit.GuestSuspend: unlessError("the memory of the suspended {guest} was written to {path} on {member}",
 		"the memory of the suspended {guest} could not be written on {member}"),
-	audit.GuestRestore: unlessError("{guest} got its disks on {member}[ from {from}][, by a {what}]", "{guest} did not get its disks on {member}[ from {from}][, by a {what}]"),
+	audit.GuestRestore: unlessError("the disks of {guest} were written on {member}[ from {from}][, by a {what}]", "the disks of {guest} could not be written on {member}[ from {from}][, by a {what}]"),
 	audit.GuestDevice: by("outcome", map[string]string{
 		"":       "{guest} has {device:text} ready on {member}[, for slot {slot}]",
-		"closed": "{guest} has given up {device:text} on {member}",
+		"closed": "{guest} released {device:text} on {member}",
 	}),
 	audit.GuestSnapshot: snapshot,
-	audit.GuestViewed:   func(e *event) string { return e.who() + e.say(" looked at the {what} of {guest}") + e.where() },
-	audit.Protect:       form("{guest} is protected: it runs on {member}[, and {replica:host} may take it over]"),
-	audit.GoSolo:        form("{guest} goes on without protection on {member}[, which has lost the replica on {without:host}][: {reason:text}]"),
+	audit.GuestViewed:   func(e *event) string { return e.who() + e.say(" viewed the {what} of {guest}") + e.where() },
+	audit.Protect:       form("{guest} is protected: it runs on {member}[, and can fail over to {replica:host}]"),
+	audit.GoSolo:        form("{guest} continues unprotected on {member}[, which lost the replica on {without:host}][: {reason:text}]"),
 	audit.RoleChange:    roleChange,
-	audit.Takeover:      form("{member} took {guest} over[, as of epoch {epoch}]"),
+	audit.Takeover:      form("{guest} failed over to {member}[, as of epoch {epoch}]"),
 	audit.Switchover: by("role", map[string]string{
 		"":        "{guest} was switched over to {member}[, as of epoch {epoch}]",
 		"replica": "{member} handed {guest} over[ to {to:host}], and holds its replica",
 	}),
 	audit.Evidence: by("role", map[string]string{
-		"":      "{member} recorded how it went on with {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]",
-		"loser": "{member} recorded what it had let out of {guest}[: output up to epoch {released}, of {captured} epochs]",
+		"":      "{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]",
+		"loser": "{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]",
 	}),
-	audit.Surrender:    form("{member} could not run {guest} any more, and gave it[ to {to:host}][: {reason:text}]"),
+	audit.Surrender:    form("{member} could no longer run {guest}, and handed it over[ to {to:host}][: {reason:text}]"),
 	audit.Assignment:   assignment,
 	audit.Fault:        fault,
 	audit.Heal:         heal,
@@ -74,40 +74,40 @@ var kinds = map[audit.Kind]func(*event) string{
 	audit.TaskEnd:      taskEnd,
 	audit.Alert: func(e *event) string {
 		if e.text("kind") == "collector" {
-			return unlessError("the collector {receiver} has caught up with the events of {member}", "the collector {receiver} lacks events of {member}")(e)
+			return unlessError("the collector {receiver} has caught up with the events of {member}", "the collector {receiver} is missing events of {member}")(e)
 		}
-		return unlessError("{member} told {receiver} of alarms[, new: {new}][, over: {over}][, still open: {still}]", "{member} can't reach the receiver {receiver}")(e)
+		return unlessError("{member} notified {receiver} of alarms[, new: {new}][, cleared: {over}][, still open: {still}]", "{member} can't reach the receiver {receiver}")(e)
 	},
 	audit.Access:    access,
-	audit.LogRepair: form("{member} cut an unfinished line off its event log[, {bytes} bytes]"),
+	audit.LogRepair: form("{member} truncated an incomplete line in its event log[, {bytes} bytes]"),
 	audit.LogTrim:   form("{member} deleted the oldest part of its event log[, events {from} to {through}][: {reason:text}]"),
-	audit.LogBreak:  form("the event log of {member} breaks off[ after event {through}][: {reason:text}]"),
+	audit.LogBreak:  form("the event log of {member} is truncated[ after event {through}][: {reason:text}]"),
 	audit.LogUsed:   logUsed,
 	audit.LogSeal:   logSeal,
 	audit.Qualification: func(e *event) string {
 		return e.who() + e.say(" qualified[ {machines}]") + e.where() + e.say("[: {verdict}][: {summary:text}]")
 	},
 	audit.BackupPlan: by("outcome", map[string]string{
-		"":          "the plan for backups of {guest} on {member}: {outcome}[: {error:text}]",
-		"begun":     "{member} began a planned backup of {guest}[ in {path}]",
-		"whole":     "{member} finished a planned backup of {guest}[ in {path}]",
-		"failed":    "a planned backup of {guest} failed[ on {host}][: {error:text}]",
-		"stopped":   "a planned backup of {guest} was stopped on {member}",
-		"deleting":  "{member} deletes old backups of {guest}[ in {path}]",
+		"":          "the backup plan of {guest} on {member}: {outcome}[: {error:text}]",
+		"begun":     "{member} started a scheduled backup of {guest}[ in {path}]",
+		"whole":     "{member} finished a scheduled backup of {guest}[ in {path}]",
+		"failed":    "a scheduled backup of {guest} failed[ on {host}][: {error:text}]",
+		"stopped":   "a scheduled backup of {guest} was cancelled on {member}",
+		"deleting":  "{member} is deleting old backups of {guest}[ in {path}]",
 		"undeleted": "{member} can't delete old backups of {guest}[: {error:text}]",
 	}),
 	audit.SiteCopy: by("outcome", map[string]string{
-		"":               "a copy[ of {guest}] for or from the site {site} failed on {member}[: {error:text}]",
+		"":               "a site copy[ of {guest}] to or from site {site} failed on {member}[: {error:text}]",
 		"sent":           "{member} sent a copy of {guest} to the site {site}",
 		"arrived":        "a copy of {guest} arrived on {member} from the site {site}",
 		"refused":        "{member} refused a copy[ of {guest}] from the site {site}[: {error:text}]",
-		"deleting":       "{member} deletes old copies of {guest} from the site {site}[ in {path}]",
+		"deleting":       "{member} is deleting old copies of {guest} from the site {site}[ in {path}]",
 		"undeleted":      "{member} can't delete old copies of {guest} from the site {site}[: {error:text}]",
-		"taken-over":     "{guest} was taken over from the site {site}[, and has lost what happened since {lost_since}]",
-		"not-taken-over": "{guest} could not be taken over from the site {site}[: {error:text}]",
+		"taken-over":     "{guest} failed over from the site {site}[, and lost its changes since {lost_since}]",
+		"not-taken-over": "{guest} could not fail over from the site {site}[: {error:text}]",
 	}),
-	audit.Drill: form("a drill of {guest} on {member} is over: {outcome}[: {reason:text}][; {text:text}]"),
-	Damaged:     form("a line is not shown[ of the log of {member}][: {reason:text}]"),
+	audit.Drill: form("a drill of {guest} on {member} ended: {outcome}[: {reason:text}][; {text:text}]"),
+	Damaged:     form("a line[ of the log of {member}] is not shown[: {reason:text}]"),
 }
 
 func form(text string) func(*event) string { return func(e *event) string { return e.say(text) } }
@@ -139,7 +139,7 @@ func (e *event) repeats() string {
 		said = append(said, "the last of several that differ")
 	}
 	if n := e.text("not_mentioned_before"); n != "" && n != "0" {
-		said = append(said, e.say("{not_mentioned_before} more like it have no line"))
+		said = append(said, e.say("{not_mentioned_before} similar events were suppressed"))
 	}
 	if len(said) == 0 {
 		return ""
@@ -161,7 +161,7 @@ func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC
 func guestStart(e *event) string {
 	switch {
 	case e.has("resumed"):
-		return e.say("{guest} was resumed on {member}, with the memory that it had")
+		return e.say("{guest} was resumed on {member} from its saved memory")
 	case e.has("accepted"):
 		return e.say("{guest} was started on {member}, from a disk that was marked {disk}")
 	}
@@ -174,7 +174,7 @@ func snapshot(e *event) string {
 	}
 	return e.by("what", map[string]string{
 		"":         "the snapshot[ {snapshot}] of {guest} on {member}: {what:text}",
-		"snapshot": "{member} made the snapshot[ {snapshot}] of {guest}",
+		"snapshot": "{member} created the snapshot[ {snapshot}] of {guest}",
 		"missed":   "a scheduled snapshot of {guest} was missed on {member}",
 		"deleted":  "{member} deleted the snapshot[ {snapshot}] of {guest}",
 		"expired":  "the snapshot[ {snapshot}] of {guest} has expired on {member}",
@@ -185,9 +185,9 @@ func snapshot(e *event) string {
 func (e *event) roles() string {
 	return e.by("mode", map[string]string{
 		"":          "{guest} is {mode}[ on {primary:host}]",
-		"stopped":   "{guest} runs nowhere",
-		"solo":      "{primary:host} runs {guest}, and nobody may take it over",
-		"protected": "{primary:host} runs {guest}, and {replica:host} may take it over",
+		"stopped":   "{guest} is not running",
+		"solo":      "{primary:host} runs {guest}, which can't fail over",
+		"protected": "{primary:host} runs {guest}, which can fail over to {replica:host}",
 	})
 }
 
@@ -196,22 +196,22 @@ func roleChange(e *event) string {
 	case e.has("mode"):
 		return e.say("{member} learned that ") + e.roles() + e.say("[ (term {term})]")
 	case e.text("to") == "ended":
-		return e.say("the replica of {guest} on {member} ended[: {reason:text}]")
+		return e.say("the replica of {guest} on {member} exited[: {reason:text}]")
 	}
 	return e.by("what", map[string]string{
 		"":                     "{guest} on {member}: {what:text}[ (to {to:host})][: {reason:text}]",
-		"promotion-asked":      "{member} asks to take {guest} over[: {reason:text}]",
-		"promotion-not-asked":  "{member} can't ask to take {guest} over[: {reason:text}]",
-		"promote-refused":      "{member} may not take {guest} over[: {reason:text}]",
-		"confirmation-asked":   "{member} asks whether it may still run {guest}[: {reason:text}]",
-		"confirm-refused":      "{member} may not run {guest} any more[: {reason:text}]",
-		"replica-entitled":     "the replica of {guest} on {member} may take over from now on",
-		"replica-not-entitled": "the replica of {guest} on {member} may not take over[: {reason:text}]",
+		"promotion-asked":      "{member} requested a failover of {guest}[: {reason:text}]",
+		"promotion-not-asked":  "{member} can't request a failover of {guest}[: {reason:text}]",
+		"promote-refused":      "{member} was denied a failover of {guest}[: {reason:text}]",
+		"confirmation-asked":   "{member} is checking whether it may still run {guest}[: {reason:text}]",
+		"confirm-refused":      "{member} may no longer run {guest}[: {reason:text}]",
+		"replica-entitled":     "the replica of {guest} on {member} is now eligible for failover",
+		"replica-not-entitled": "the replica of {guest} on {member} is not eligible for failover[: {reason:text}]",
 		"replica-not-ready":    "the replica of {guest} on {member} is not ready[: {reason:text}]",
 		"replica-unfit":        "the replica of {guest} on {member} can't take over[: {reason:text}]",
-		"stream-lost":          "the replica of {guest} on {member} has lost its stream[: {reason:text}]",
-		"stream-violation":     "the replica of {guest} on {member} has refused its stream[: {reason:text}]",
-		"no-right":             "the process of {guest} on {member} has no part in it any more[: {reason:text}]",
+		"stream-lost":          "the replica of {guest} on {member} lost its checkpoint stream[: {reason:text}]",
+		"stream-violation":     "the replica of {guest} on {member} rejected its checkpoint stream[: {reason:text}]",
+		"no-right":             "the process of {guest} on {member} is no longer primary or replica[: {reason:text}]",
 	})
 }
 
@@ -222,15 +222,15 @@ func assignment(e *event) string {
 	text := e.by("change", map[string]string{
 		"":           "the cluster decided that ",
 		"snapshot":   "{member} caught up with the cluster, and learned that ",
-		"promote":    "the cluster let {primary:host} take {guest} over[ from {from_primary:host}]: ",
-		"surrender":  "the cluster let {from_primary:host} give {guest} up: ",
-		"switchover": "the cluster let the hosts of {guest} exchange their roles: ",
+		"promote":    "the cluster approved the failover of {guest}[ from {from_primary:host}] to {primary:host}: ",
+		"surrender":  "the cluster approved the handover of {guest} by {from_primary:host}: ",
+		"switchover": "the cluster approved the switchover of {guest}: ",
 	})
 	switch e.text("change") {
 	case "create":
-		text = e.say("the cluster knows {guest} from now on")
+		text = e.say("{guest} was added to the cluster")
 	case "delete":
-		text = e.say("the cluster knows {guest} no more")
+		text = e.say("{guest} was removed from the cluster")
 	default:
 		text += e.roles()
 	}
@@ -243,62 +243,62 @@ func assignment(e *event) string {
 
 func fault(e *event) string {
 	if !e.has("what") {
-		return e.say("something is wrong[ with {guest}] on {member}[: {reason:text}][ ({where:text})]")
+		return e.say("a fault occurred[ in {guest}] on {member}[: {reason:text}][ ({where:text})]")
 	}
 	return e.by("what", map[string]string{
 		"":             "[{guest} on ]{member}: {what:text}[ ({network})][ (to {.member})][: {reason:text}]",
 		"disk":         "a disk of {guest} failed on {member}[: {reason:text}]",
-		"memory":       "a page of the memory of {guest} is damaged on {member}",
+		"memory":       "a memory page of {guest} is damaged on {member}",
 		"link":         "the link of {guest} from {member}[ to {address}] is {state}[: {reason:text}]",
-		"room":         "the disks of {guest} find no room on {member}[: {reason:text}]",
+		"room":         "{guest} is out of disk space on {member}[: {reason:text}]",
 		"tpm":          "the TPM of {guest} has failed on {member}[: {reason:text}]",
-		"kvm":          "KVM on {member} can't run {guest} any more[: {reason:text}]",
-		"reset":        "{guest} can't boot again on {member}[: {reason:text}]",
-		"network-card": "a network card of {guest} on {member}[: {reason:text}]",
+		"kvm":          "KVM on {member} can no longer run {guest}[: {reason:text}]",
+		"reset":        "{guest} can't reboot on {member}[: {reason:text}]",
+		"network-card": "a NIC of {guest} on {member}[: {reason:text}]",
 	})
 }
 
 func heal(e *event) string {
 	return e.by("what", map[string]string{
 		"":               "[{guest} on ]{member}[: {what:text}][: {reason:text}]",
-		"disk":           "what a disk of {guest} on {member} could not read came from the replica[: {reason:text}]",
-		"memory":         "a damaged page of {guest} on {member} was replaced with the replica's",
+		"disk":           "a disk read error of {guest} on {member} was repaired from the replica[: {reason:text}]",
+		"memory":         "a damaged page of {guest} on {member} was repaired from the replica",
 		"replica-memory": "{member} replaced pages of the replica of {guest}[: {reason:text}]",
 		"replica-disk":   "{member} replaced blocks of the replica of {guest}[: {reason:text}]",
 		"link":           "the link of {guest} from {member}[ to {address}] works again",
-		"tpm":            "the TPM of {guest} on {member} goes on with a new swtpm[: {reason:text}]",
-		"room":           "the disks of {guest} have room again on {member}",
+		"tpm":            "the TPM of {guest} on {member} continues with a new swtpm[: {reason:text}]",
+		"room":           "{guest} has disk space again on {member}",
 	})
 }
 
 func fence(e *event) string {
 	return e.by("stage", map[string]string{
 		"":           "the watchdog of {member}[: {what:text}]",
-		"waiting":    "{member} waits for {target} to stop by itself",
+		"waiting":    "{member} is waiting for {target} to self-fence",
 		"not-needed": "{member} need not fence {target}",
 		"refused":    "{member} may not fence {target}",
-		"fencing":    "{member} fences {target}[ with {agent}]",
-		"off":        "{member} has powered {target} off[ with {agent}]",
-		"cut-off":    "{member} has cut {target} off[ with {agent}]",
+		"fencing":    "{member} is fencing {target}[ with {agent}]",
+		"off":        "{member} powered off {target}[ with {agent}]",
+		"cut-off":    "{member} isolated {target}[ with {agent}]",
 		"failed":     "{member} could not fence {target}",
 	}) + e.say("[: {reason:text}]")
 }
 
 func diskMark(e *event) string {
 	if e.has("state") {
-		return e.say("the disks of {guest} on {member} are {state} from now on")
+		return e.say("the disks of {guest} on {member} are now {state}")
 	}
 	return e.say("the disks of {guest} on {member}[: {what:text}][: {reason:text}]")
 }
 
 func membership(e *event) string {
 	return e.by("state", map[string]string{
-		"":                    "{.member}, as {member} knows it: {state:text}",
-		"alive":               "{member} sees {.member}",
-		"gone":                "{member} has lost sight of {.member}",
+		"":                    "state of {.member} according to {member}: {state:text}",
+		"alive":               "{member} can reach {.member}",
+		"gone":                "{member} lost contact with {.member}",
 		"left":                "{member} saw {.member} leave",
-		"votes":               "{.member} has a vote from now on",
-		"let in by its token": "{member} let {.member} join[ as a {role}], by its token",
+		"votes":               "{.member} is now a voter",
+		"let in by its token": "{member} admitted {.member}[ as a {role}] with a join token",
 		"certificate renewed": "{member} renewed the certificate of {.member}",
 	}) + e.say("[: {reason:text}]")
 }
@@ -306,16 +306,16 @@ func membership(e *event) string {
 func access(e *event) string {
 	who := e.who()
 	if e.Actor == "stranger" {
-		who = "a stranger"
+		who = "an unauthenticated client"
 	}
-	return who + e.say(" was turned away by {member}[, from {from}][ (which says for {forwarded_for})][, asking for {what}][ as {name}][: {reason:text}]")
+	return who + e.say(" was denied access by {member}[, from {from}][ (forwarded for {forwarded_for})][, requesting {what}][ as {name}][: {reason:text}]")
 }
 
 func logUsed(e *event) string {
 	did := e.by("what", map[string]string{
 		"":        " read the events",
 		"export":  " exported the events",
-		"archive": " had an archive of all logs made",
+		"archive": " created an archive of all logs",
 		"review":  " reviewed the events",
 	})
 	if !e.has("selection") {

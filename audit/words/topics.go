@@ -26,15 +26,15 @@ const (
 func Topics() []Topic {
 	orders := []audit.Kind{audit.Operator, audit.OrderOutcome}
 	return []Topic{
-		{"orders", "what people have ordered, and what has come of it", orders, isOrder},
-		{"refused", "who has tried and failed", []audit.Kind{audit.OrderOutcome, audit.Access}, isRefused},
-		{"data", "who has seen or copied what is in a guest",
+		{"orders", "user operations and their outcomes", orders, isOrder},
+		{"refused", "denied and failed attempts", []audit.Kind{audit.OrderOutcome, audit.Access}, isRefused},
+		{"data", "access to guest data",
 			append(slices.Clone(orders), audit.GuestViewed, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.SiteCopy), isData},
-		{"users", "who was given access, and by whom", orders, isAboutUsers},
-		{"log", "who has read, exported or reviewed the events, and what has happened to the log",
+		{"users", "changes to users and permissions", orders, isAboutUsers},
+		{"log", "reads, exports and reviews of the event log, and changes to it",
 			[]audit.Kind{audit.LogUsed, audit.LogRepair, audit.LogTrim, audit.LogBreak, audit.LogSeal}, isAboutLog},
-		{Exceptions, "what a review looks at first", nil, isException},
-		{Routine, "all that is no exception", nil, func(e *event) bool { return !isException(e) }},
+		{Exceptions, "exceptions to review first", nil, isException},
+		{Routine, "routine events", nil, func(e *event) bool { return !isException(e) }},
 	}
 }
 

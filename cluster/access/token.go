@@ -23,7 +23,7 @@ const (
 )
 
 // ErrToken says that a text is no user's token.
-var ErrToken = errors.New("this is no user's token: it is another one, or part of it is missing or changed")
+var ErrToken = errors.New("invalid user token: it is of another type, incomplete or modified")
 
 // Token is what a user shows. It names the cluster too, so that a client can tell whether it talks to the
 // right one before it shows the secret.
@@ -94,9 +94,9 @@ func (e *EndedError) Unwrap() error { return ErrToken }
 func (e *EndedError) Error() string {
 	at := e.At.UTC().Format("2006-01-02 15:04 UTC")
 	if e.Renewed {
-		return fmt.Sprintf("this token of user %s ended on %s, after it was renewed: use the new one", e.User.Name, at)
+		return fmt.Sprintf("this token of user %s expired on %s, after it was renewed: use the new one", e.User.Name, at)
 	}
-	return fmt.Sprintf("the token of user %s ended on %s: an administrator renews it (`pollux user renew %s`)", e.User.Name, at, plain.Shell(e.User.Name))
+	return fmt.Sprintf("the token of user %s expired on %s: an administrator can renew it (`pollux user renew %s`)", e.User.Name, at, plain.Shell(e.User.Name))
 }
 
 // Who finds the user that a token belongs to: ErrToken where there is none, and an *EndedError where the token has ended. How long it takes

@@ -27,9 +27,9 @@ func TestByCause(t *testing.T) {
 		got = append(got, fmt.Sprint(g.Severity, " ", g.Text, " ", g.Guests, g.Effects))
 	}
 	want := []string{
-		fmt.Sprintf("act b is silent [g1 g2 g3 g4] [{%s no spare []} {%s 3 guests are not protected because of that [g1 g2 g3]} {%s g4 [g4]}]", NoSpareVoter, GuestNotProtected, GuestDown),
+		fmt.Sprintf("act b is silent [g1 g2 g3 g4] [{%s no spare []} {%s 3 guests are not protected as a result [g1 g2 g3]} {%s g4 [g4]}]", NoSpareVoter, GuestNotProtected, GuestDown),
 		"act own [own] []",
-		"careful 4 guests are not protected for the time being: s1, s2, s3, s4 [s1 s2 s3 s4] []",
+		"careful 4 guests are temporarily not protected: s1, s2, s3, s4 [s1 s2 s3 s4] []",
 		"act orphan [orphan] []",
 	}
 	if !slices.Equal(got, want) {

@@ -74,15 +74,15 @@ const (
 
 // folded says of a number of guests what has become of them.
 var folded = map[string]string{
-	GuestNotProtected: "%d guests are not protected because of that",
-	GuestDown:         "%d guests are down because of that",
-	GuestUnknown:      "whether %d guests run is not known here because of that",
-	CardLost:          "%d guests have no connection to their network because of that",
-	GuestWaits:        "%d guests wait for room because of that",
+	GuestNotProtected: "%d guests are not protected as a result",
+	GuestDown:         "%d guests are down as a result",
+	GuestUnknown:      "the state of %d guests is unknown as a result",
+	CardLost:          "%d guests have no network connection as a result",
+	GuestWaits:        "%d guests are waiting for disk space as a result",
 }
 
 // passing is the same where nothing is in their way. In a pool that is what the loss of a host leads to.
-const passing = "%d guests are not protected for the time being"
+const passing = "%d guests are temporarily not protected"
 
 // Fold tells in one alarm of many guests that suffer from one cause, for those who read a list. The alarms are in the order of Sort. What stands
 // for several has no identity.
@@ -122,7 +122,7 @@ func asOne(same []Alarm) Alarm {
 	if len(same) == 1 {
 		return a
 	}
-	a = Alarm{Code: a.Code, Severity: a.Severity, Since: a.Since, Because: a.Because, Manual: a.Manual, Remedy: "`pollux alarm list` has each of them"}
+	a = Alarm{Code: a.Code, Severity: a.Severity, Since: a.Since, Because: a.Because, Manual: a.Manual, Remedy: "`pollux alarm list` lists them"}
 	if slices.ContainsFunc(same, func(o Alarm) bool { return o.Severity.IsWorse(a.Severity) }) {
 		a.Severity = Act
 	}

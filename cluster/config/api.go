@@ -24,20 +24,20 @@ func (c Config) validateAPI() error {
 		}
 	}
 	if c.APIAddress == "" {
-		need(c.APIName == "" && c.APICertificateFile == "" && c.APIKeyFile == "", "api_name, api_certificate_file and api_key_file are for api_address, which is missing")
+		need(c.APIName == "" && c.APICertificateFile == "" && c.APIKeyFile == "", "api_name, api_certificate_file and api_key_file require api_address")
 	} else if err := hostPort(c.APIAddress); err != nil {
 		errs = append(errs, fmt.Errorf("api_address = %q: %w", c.APIAddress, err))
 	}
 	need(c.APIName == "" || len(c.APIName) <= nameMax && dnsSyntax.MatchString(c.APIName) && net.ParseIP(c.APIName) == nil,
-		"api_name = %q: give the name alone by which browsers find this machine, like \"pollux-a.example.org\"", c.APIName)
+		"api_name = %q: specify only the DNS name of this member, like \"pollux-a.example.org\"", c.APIName)
 	if (c.APICertificateFile == "") != (c.APIKeyFile == "") {
-		errs = append(errs, errors.New("api_certificate_file and api_key_file belong together: give both, or none"))
+		errs = append(errs, errors.New("api_certificate_file and api_key_file must be set together"))
 	}
 	for _, file := range []struct{ key, path string }{{"api_certificate_file", c.APICertificateFile}, {"api_key_file", c.APIKeyFile}} {
-		need(file.path == "" || filepath.IsAbs(file.path), "%s = %q: give an absolute path", file.key, file.path)
+		need(file.path == "" || filepath.IsAbs(file.path), "%s = %q: specify an absolute path", file.key, file.path)
 	}
 	need(c.APICertificateFile == "" || c.APIName != c.Name,
-		"api_name = %q is the member's own name, for which the API shows the cluster's certificate: give the whole name, like \"%s.example.org\"", c.APIName, c.Name)
+		"api_name = %q is the member name, for which the API presents the cluster's certificate: specify the fully qualified name, like \"%s.example.org\"", c.APIName, c.Name)
 	return errors.Join(errs...)
 }
 

@@ -15,12 +15,12 @@ func TestWhereBrowsersFindTheAPI(t *testing.T) {
 		address + "api_name = \"a\"\n":                            "a:7702", // whoever trusts the cluster's CA finds the member by that
 		address + files:                                           "10.77.1.1:7702",
 		files:                                                     "!api_address, which is missing",
-		address + "api_name = \"a\"\n" + files:                    "!the member's own name",
+		address + "api_name = \"a\"\n" + files:                    "!is the member name",
 		address + "api_name = \"https://a.example.org\"\n":        "!the name alone",
 		address + "api_name = \"a.example.org:7702\"\n":           "!the name alone",
 		address + "api_name = \"10.77.1.1\"\n":                    "!the name alone",
 		address + "api_key_file = \"/etc/pollux/key.pem\"\n":      "!belong together",
-		address + strings.ReplaceAll(files, "/etc/pollux/", ""):   "!api_key_file = \"key.pem\": give an absolute path",
+		address + strings.ReplaceAll(files, "/etc/pollux/", ""):   "!api_key_file = \"key.pem\": specify an absolute path",
 	} {
 		c, err := Parse([]byte(text + good))
 		if wrong, is := strings.CutPrefix(want, "!"); is {

@@ -108,7 +108,7 @@ const (
 func (f Firmware) Missing() error {
 	for _, path := range []string{cmp.Or(f.Code, DefaultFirmwareCode), cmp.Or(f.Vars, DefaultFirmwareVars)} {
 		if _, err := os.Stat(path); err != nil {
-			return fmt.Errorf("there is no UEFI firmware (%w): install the package ovmf (`apt install ovmf`), or name the files under [firmware] in the configuration", err)
+			return fmt.Errorf("UEFI firmware not found (%w): install the package ovmf (`apt install ovmf`), or set the files under [firmware] in the configuration", err)
 		}
 	}
 	return nil
@@ -183,7 +183,7 @@ func (d Duration) String() string { return time.Duration(d).String() }
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := time.ParseDuration(string(b))
 	if err != nil {
-		return fmt.Errorf("%q is no duration; write it like \"300ms\" or \"2s\"", b)
+		return fmt.Errorf("%q is not a duration; write it like \"300ms\" or \"2s\"", b)
 	}
 	*d = Duration(v)
 	return nil
@@ -272,18 +272,18 @@ func (c Config) Validate() error {
 	if err := names.Machine(c.Name); err != nil {
 		errs = append(errs, fmt.Errorf("name: %w", err))
 	}
-	need(filepath.IsAbs(c.StateDir), "state_dir = %q: give an absolute path", c.StateDir)
-	need(filepath.IsAbs(c.RunDir), "run_dir = %q: give an absolute path", c.RunDir)
+	need(filepath.IsAbs(c.StateDir), "state_dir = %q: specify an absolute path", c.StateDir)
+	need(filepath.IsAbs(c.RunDir), "run_dir = %q: specify an absolute path", c.RunDir)
 	if err := hostPort(c.ClusterAddress); err != nil {
 		errs = append(errs, fmt.Errorf("cluster_address = %q: %w", c.ClusterAddress, err))
 	}
 	if err := hostPort(c.GossipAddress); err != nil {
 		errs = append(errs, fmt.Errorf("gossip_address = %q: %w", c.GossipAddress, err))
 	}
-	need(len(c.Peers) <= maxPeers, "peers: %d of them, at most %d: one that runs is enough", len(c.Peers), maxPeers)
+	need(len(c.Peers) <= maxPeers, "peers: %d entries, the limit is %d: one running member is enough", len(c.Peers), maxPeers)
 	for _, p := range c.Peers {
 		if err := hostPort(p); err != nil {
-			errs = append(errs, fmt.Errorf("peers: %q: give another member's cluster_address", p))
+			errs = append(errs, fmt.Errorf("peers: %q: specify another member's cluster_address", p))
 		}
 	}
 	for _, pair := range [][2]struct{ key, address string }{
@@ -291,35 +291,35 @@ func (c Config) Validate() error {
 		{{"api_address", c.APIAddress}, {"cluster_address", c.ClusterAddress}},
 		{{"api_address", c.APIAddress}, {"gossip_address", c.GossipAddress}},
 	} {
-		need(!samePort(pair[0].address, pair[1].address), "%s = %q is %s, too: give each a port of its own", pair[0].key, pair[0].address, pair[1].key)
+		need(!samePort(pair[0].address, pair[1].address), "%s = %q is also used for %s: use a separate port for each", pair[0].key, pair[0].address, pair[1].key)
 	}
 	if c.ReplicationAddress != "" {
-		need(net.ParseIP(c.ReplicationAddress) != nil, "replication_address = %q: give an IP address without a port; each guest's process takes a free one", c.ReplicationAddress)
+		need(net.ParseIP(c.ReplicationAddress) != nil, "replication_address = %q: specify an IP address without a port; each guest's process picks a free port", c.ReplicationAddress)
 	}
 	if n := len(c.ReplicationAddresses); n > 0 {
-		need(c.ReplicationAddress == c.ReplicationAddresses[0], "replication_address and replication_addresses are both given: give one of the two")
-		need(n <= MaxLinks, "replication_addresses: %d of them, at most %d", n, MaxLinks)
+		need(c.ReplicationAddress == c.ReplicationAddresses[0], "replication_address and replication_addresses are both set: remove one")
+		need(n <= MaxLinks, "replication_addresses: %d entries, the limit is %d", n, MaxLinks)
 		for i, a := range c.ReplicationAddresses {
-			need(i == 0 && a == c.ReplicationAddress || net.ParseIP(a) != nil, "replication_addresses: %q: give IP addresses without a port", a)
-			need(!slices.Contains(c.ReplicationAddresses[:i], a), "replication_addresses: %q is there twice", a)
+			need(i == 0 && a == c.ReplicationAddress || net.ParseIP(a) != nil, "replication_addresses: %q: specify IP addresses without a port", a)
+			need(!slices.Contains(c.ReplicationAddresses[:i], a), "replication_addresses: %q is listed twice", a)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		need(name != "" && c.Bridges[name] != "" && len(c.Bridges[name]) < 16,
-			"bridges.%s = %q: give the name of a bridge of this host, at most 15 characters", name, c.Bridges[name])
+			"bridges.%s = %q: specify the name of a bridge of this host, at most 15 characters", name, c.Bridges[name])
 	}
 	need(slices.Contains([]string{"auto", "required", "off"}, c.DataPlane.Confine), "dataplane.confine = %q: auto, required or off", c.DataPlane.Confine)
 	for _, m := range c.DataPlane.Without {
 		all := []string{link.OwnFiles, link.Limits, link.OwnUser, link.NoCapabilities, link.SystemCalls}
-		need(slices.Contains(all, m), "dataplane.without: %q is none of %s", m, strings.Join(all, ", "))
+		need(slices.Contains(all, m), "dataplane.without: %q is not one of %s", m, strings.Join(all, ", "))
 	}
 	need(c.DataPlane.FirstUser >= 1000 && c.DataPlane.FirstUser <= 1<<32-1<<17,
-		"dataplane.first_user = %d: the first of 65536 numbers that are no accounts', between 1000 and %d", c.DataPlane.FirstUser, uint32(1<<32-1<<17))
+		"dataplane.first_user = %d: specify the first of 65536 unused user IDs, between 1000 and %d", c.DataPlane.FirstUser, uint32(1<<32-1<<17))
 	cache := c.DataPlane.DeltaCacheMiB
 	need(cache == 0 || cache >= 32 && cache <= 65536, "dataplane.delta_cache_mib = %d: use 32 to 65536, or 0 for a size that follows the guest's", cache)
-	need((c.Firmware.Code == "") == (c.Firmware.Vars == ""), "firmware: give both code and vars, they belong together, or none")
+	need((c.Firmware.Code == "") == (c.Firmware.Vars == ""), "firmware: code and vars must be set together")
 	for _, path := range []string{c.Firmware.Code, c.Firmware.Vars, c.Firmware.SWTPM} {
-		need(path == "" || filepath.IsAbs(path), "firmware: %q is no absolute path", path)
+		need(path == "" || filepath.IsAbs(path), "firmware: %q is not an absolute path", path)
 	}
 	need(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level = %q: debug, info, warn or error", c.Log.Level)
 	t := c.Timeouts
@@ -335,7 +335,7 @@ func (c Config) Validate() error {
 	need(t.RaftHeartbeat.D() >= 5*time.Millisecond, "timeouts.raft_heartbeat = %q: at least 5ms", t.RaftHeartbeat)
 	need(t.RaftElection >= t.RaftHeartbeat, "timeouts.raft_election = %q must not be below raft_heartbeat (%v)", t.RaftElection, t.RaftHeartbeat)
 	need(t.RaftLease <= t.RaftHeartbeat && t.RaftLease.D() >= 5*time.Millisecond,
-		"timeouts.raft_lease = %q must lie between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
+		"timeouts.raft_lease = %q must be between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
 	need(t.Silence == 0 || t.StreamHeartbeat == 0 || t.Silence >= 2*t.StreamHeartbeat,
 		"timeouts.silence = %q must be at least twice stream_heartbeat (%v)", t.Silence, t.StreamHeartbeat)
 	errs = append(errs, c.validateAPI(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
@@ -348,13 +348,13 @@ func (c Config) Validate() error {
 func hostPort(s string) error {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil || port == "" {
-		return errors.New("give an address and a port, like \"10.77.1.1:7700\"")
+		return errors.New("specify an address and a port, like \"10.77.1.1:7700\"")
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return errors.New("give a port between 1 and 65535")
+		return errors.New("specify a port between 1 and 65535")
 	}
 	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		return errors.New("give an IP address of this machine that the others can reach, not a name and not 0.0.0.0")
+		return errors.New("specify a local IP address that the other members can reach, not a name and not 0.0.0.0")
 	}
 	return nil
 }

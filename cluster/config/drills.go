@@ -23,7 +23,7 @@ func (d Drills) validate() error {
 		if err := names.Probe(name); err != nil {
 			errs = append(errs, fmt.Errorf("drills.commands: %w", err))
 		} else if argv := d.Commands[name]; len(argv) == 0 || !filepath.IsAbs(argv[0]) {
-			errs = append(errs, fmt.Errorf(`drills.commands.%s: give the absolute path of a program and its arguments, like ["/usr/bin/pg_isready", "-h", "10.0.0.5"]`, name))
+			errs = append(errs, fmt.Errorf(`drills.commands.%s: specify the absolute path of a program and its arguments, like ["/usr/bin/pg_isready", "-h", "10.0.0.5"]`, name))
 		}
 	}
 	return errors.Join(errs...)

@@ -42,10 +42,10 @@ func (e Events) validate() error {
 	}
 	if e.WitnessURL != "" || e.WitnessKey != "" {
 		if u, err := url.Parse(e.WitnessURL); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-			errs = append(errs, errors.New("events.witness_url: give the address that the witness's operator has named, like https://witness.example, without a password"))
+			errs = append(errs, errors.New("events.witness_url: specify the URL of the external cosigner, like https://witness.example, without a password"))
 		}
 		if key, err := seal.ParseKey(e.WitnessKey); err != nil || !key.Outside {
-			errs = append(errs, fmt.Errorf("events.witness_key = %q: give the key of the witness's cosignatures (Ed25519) as NAME+ID+KEY", e.WitnessKey))
+			errs = append(errs, fmt.Errorf("events.witness_key = %q: specify the external cosigner's Ed25519 key as NAME+ID+KEY", e.WitnessKey))
 		}
 	}
 	return errors.Join(errs...)

@@ -165,7 +165,7 @@ func (f Fencing) warnings() (list []string) {
 			for _, p := range level.Devices {
 				for _, k := range lateSecrets {
 					if _, ok := p.Parameters[k]; ok {
-						list = append(list, fmt.Sprintf("fencing.hosts.%s: %s is a secret: give it in secrets_file, which only its owner can read", host, k))
+						list = append(list, fmt.Sprintf("fencing.hosts.%s: %s is a secret: put it in secrets_file, which only its owner can read", host, k))
 					}
 				}
 			}
@@ -179,7 +179,8 @@ func (f Fencing) validate(self string) error {
 	switch f.When {
 	case FenceAfterDecision, FenceOff:
 	case "before-decision":
-		errs = append(errs, errors.New("fencing.when = \"before-decision\": fencing follows the cluster's decision, or two hosts that can't hear each other would power each other off; the guest does not wait for it and is safe without it. Give after-decision or off"))
+		errs = append(errs, errors.New("fencing.when = \"before-decision\": fencing must follow the cluster's decision, or two partitioned hosts would power each other off; "+
+			"the guest does not wait for it and is safe without it. Use after-decision or off"))
 	default:
 		errs = append(errs, fmt.Errorf("fencing.when = %q: after-decision or off", f.When))
 	}
@@ -187,7 +188,7 @@ func (f Fencing) validate(self string) error {
 		errs = append(errs, fmt.Errorf("fencing.patience = %q is negative", f.Patience))
 	}
 	if f.Watchdog != "" && !filepath.IsAbs(f.Watchdog) {
-		errs = append(errs, fmt.Errorf("fencing.watchdog = %q: give the absolute path of a watchdog device, like \"/dev/watchdog\"", f.Watchdog))
+		errs = append(errs, fmt.Errorf("fencing.watchdog = %q: specify the absolute path of a watchdog device, like \"/dev/watchdog\"", f.Watchdog))
 	}
 	if d := f.WatchdogTimeout.D(); d < 5*time.Second || d > time.Hour {
 		errs = append(errs, fmt.Errorf("fencing.watchdog_timeout = %q: between 5s and 1h", f.WatchdogTimeout))
@@ -203,25 +204,25 @@ func (f Fencing) validate(self string) error {
 func (d FenceDevice) validate(name, self string) error {
 	var errs []error
 	if !ValidName(name) {
-		errs = append(errs, fmt.Errorf("%q is no host's name", name))
+		errs = append(errs, fmt.Errorf("%q is not a valid host name", name))
 	}
 	if name == self {
-		errs = append(errs, errors.New("a host does not fence itself: give the others' devices here, and this host's to the others"))
+		errs = append(errs, errors.New("a host does not fence itself: configure the other hosts' devices here, and this host's device on the others"))
 	}
 	if d.Action != FenceActionOff && d.Action != FenceActionReboot {
 		errs = append(errs, fmt.Errorf("action = %q: off or reboot", d.Action))
 	}
 	if len(d.Levels) > 0 && (d.Agent != "" || len(d.Parameters) > 0 || d.SecretsFile != "") {
-		errs = append(errs, errors.New("levels name the devices: agent, parameters and secrets_file belong to each of them"))
+		errs = append(errs, errors.New("with levels, set agent, parameters and secrets_file for each device"))
 	}
 	for _, level := range d.levels() {
 		for _, p := range level.Devices {
 			if p.SecretsFile != "" && !filepath.IsAbs(p.SecretsFile) {
-				errs = append(errs, fmt.Errorf("secrets_file = %q: give an absolute path", p.SecretsFile))
+				errs = append(errs, fmt.Errorf("secrets_file = %q: specify an absolute path", p.SecretsFile))
 			}
 			for _, k := range secretParameters {
 				if _, ok := p.Parameters[k]; ok {
-					errs = append(errs, fmt.Errorf("parameters.%s: give it in secrets_file, which only its owner can read", k))
+					errs = append(errs, fmt.Errorf("parameters.%s: put it in secrets_file, which only its owner can read", k))
 				}
 			}
 		}
@@ -280,7 +281,7 @@ func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) 
 
 func (f Flapping) validate() error {
 	if f.Faults < 2 || f.Within <= 0 {
-		return fmt.Errorf("flapping: faults = %d within %q: at least 2 faults, in a time above 0; off = true never keeps a host out", f.Faults, f.Within)
+		return fmt.Errorf("flapping: faults = %d within %q: use at least 2 faults and a positive duration; off = true disables quarantine", f.Faults, f.Within)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ devices = [ { agent = "/usr/sbin/fence_apc_snmp", parameters = { ip = "10.0.0.9"
 
 func TestFencingErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ from, to, want string }{
-		"before":          {`patience = "3s"`, `when = "before-decision"`, "follows the cluster's decision"},
+		"before":          {`patience = "3s"`, `when = "before-decision"`, "must follow the cluster's decision"},
 		"when":            {`patience = "3s"`, `when = "never"`, "after-decision or off"},
 		"no path":         {`"/usr/sbin/fence_ipmilan"`, `"fence_ipmilan"`, "fencing.hosts.b: agent"},
 		"itself":          {`hosts.b]`, `hosts.a]`, "does not fence itself"},

@@ -26,14 +26,14 @@ func (f Files) validate() error {
 		dirs []string
 	}{{"boot", f.Boot}, {"dumps", f.Dumps}} {
 		if list.dirs != nil && len(list.dirs) == 0 {
-			errs = append(errs, fmt.Errorf("files.%s = []: name a directory, or leave the key out", list.key))
+			errs = append(errs, fmt.Errorf("files.%s = []: specify a directory, or omit the key", list.key))
 		}
 		if len(list.dirs) > maxFileDirs {
 			errs = append(errs, fmt.Errorf("files.%s: %d directories, at most %d", list.key, len(list.dirs), maxFileDirs))
 		}
 		for _, dir := range list.dirs {
 			if !filepath.IsAbs(dir) {
-				errs = append(errs, fmt.Errorf("files.%s: %q is no absolute path", list.key, dir))
+				errs = append(errs, fmt.Errorf("files.%s: %q is not an absolute path", list.key, dir))
 			}
 		}
 	}

@@ -21,28 +21,28 @@ func (c Config) idle() (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf(format, a...))
 		}
 	}
-	without(filepath.Clean(d.StateDir) == filepath.Clean(d.RunDir), "state_dir and run_dir are both %q: give each a directory of its own. That of run_dir may be emptied when the machine starts", d.RunDir)
+	without(filepath.Clean(d.StateDir) == filepath.Clean(d.RunDir), "state_dir and run_dir are both %q: use separate directories, because run_dir may be emptied at boot", d.RunDir)
 	for _, dir := range c.Files.Dumps {
-		without(within(dir, d.StateDir) || within(dir, d.RunDir), "files.dumps: %s is among the directories that Pollux keeps for itself, where no dump may go", dir)
+		without(within(dir, d.StateDir) || within(dir, d.RunDir), "files.dumps: %s is reserved for Pollux, so no dump can be written there", dir)
 	}
 	for _, dir := range c.Files.Boot {
-		without(within(dir, d.RunDir), "files.boot: %s is among the directories that Pollux keeps for itself, from which no guest boots", dir)
+		without(within(dir, d.RunDir), "files.boot: %s is reserved for Pollux, so no guest can boot from there", dir)
 	}
 	here := loopback(c.ClusterAddress)
-	without(here != loopback(c.GossipAddress), "of cluster_address and gossip_address one is of this machine alone (%s, %s): other members reach only the other", c.ClusterAddress, c.GossipAddress)
+	without(here != loopback(c.GossipAddress), "one of cluster_address and gossip_address is a loopback address (%s, %s), which other members can't reach", c.ClusterAddress, c.GossipAddress)
 	for _, a := range d.ReplicationAddresses {
-		without(!here && net.ParseIP(a).IsLoopback(), "replication_address: %s is of this machine alone, and no copy of a guest can come there", a)
+		without(!here && net.ParseIP(a).IsLoopback(), "replication_address: %s is a loopback address, so no guest can be replicated to it", a)
 	}
 	f := c.Fencing
 	without(f.Watchdog == "" && d.Fencing.WatchdogTimeout != unset.Fencing.WatchdogTimeout, "fencing.watchdog_timeout has no effect without fencing.watchdog")
-	without(len(f.Hosts) == 0 && d.Fencing.Patience != unset.Fencing.Patience, "fencing.patience has no effect without a [fencing.hosts.NAME], whose power could be switched")
+	without(len(f.Hosts) == 0 && d.Fencing.Patience != unset.Fencing.Patience, "fencing.patience has no effect without a [fencing.hosts.NAME]")
 	without(c.Flapping.Off && (d.Flapping.Faults != unset.Flapping.Faults || d.Flapping.Within != unset.Flapping.Within), "flapping.faults and flapping.within have no effect, since flapping.off = true")
 	without(c.Network.Off && (len(c.Network.Probe) > 0 || d.Network.Patience != unset.Network.Patience), "network.probe and network.patience have no effect, since network.off = true")
 	p, q := d.Predict, unset.Predict
 	p.Off = false
 	without(c.Predict.Off && p != q, "the other keys of [predict] have no effect, since predict.off = true")
 	without(c.DataPlane.Confine == "off" && (len(c.DataPlane.Without) > 0 || c.DataPlane.Strict), "dataplane.without and dataplane.strict have no effect, since dataplane.confine = \"off\"")
-	without(slices.ContainsFunc(c.Peers, func(p string) bool { return samePort(p, c.ClusterAddress) }), "peers: %s is this machine itself: give other members' cluster_address", c.ClusterAddress)
+	without(slices.ContainsFunc(c.Peers, func(p string) bool { return samePort(p, c.ClusterAddress) }), "peers: %s is this member's own address: specify other members' cluster_address", c.ClusterAddress)
 
 	l, o := c.Login.LDAP, c.Login.OIDC
 	without(len(l.URLs) == 0 && (l.CAFile != "" || l.BindDN != "" || l.SecretsFile != "" || l.UserFilter != "" && l.UserFilter != unset.Login.LDAP.UserFilter || l.GroupFilter != ""),
@@ -57,7 +57,7 @@ func (c Config) idle() (warnings []string) {
 		}
 		without(u.Scheme == "ldap" && u.Port() == "636", "login.ldap.urls: %q: on port 636 directories expect TLS from the start: write ldaps://%s", text, u.Host)
 		without(u.Scheme == "ldaps" && u.Port() == "389", "login.ldap.urls: %q: on port 389 directories expect StartTLS: write ldap://%s", text, u.Host)
-		without(strings.Trim(u.Path, "/") != "" || u.RawQuery != "", "login.ldap.urls: %q: what follows the server has no effect: give base and user_filter for it", text)
+		without(strings.Trim(u.Path, "/") != "" || u.RawQuery != "", "login.ldap.urls: %q: the part after the server is ignored: use base and user_filter instead", text)
 	}
 	return append(warnings, c.idleProbes()...)
 }
@@ -87,17 +87,17 @@ func (c Config) unusual() (warnings []string) {
 		least, most time.Duration
 		effect      string // of a longer or shorter time
 	}{
-		{"timeouts.raft_heartbeat", t.RaftHeartbeat, 0, 30 * time.Second, "so long nobody notices that the leader is gone, and nothing can be decided"},
-		{"timeouts.raft_election", t.RaftElection, 0, time.Minute, "so long an election may take, and nothing can be decided"},
-		{"timeouts.standby", t.Standby, time.Second, time.Hour, "that is when a voter is replaced that is away"},
-		{"timeouts.propose", t.Propose, 50 * time.Millisecond, time.Minute, "that is when the outcome of an order counts as unknown"},
-		{"timeouts.stop", t.Stop, 5 * time.Second, 24 * time.Hour, "that is when a guest is forced off that is to shut down"},
-		{"timeouts.silence", t.Silence, 20 * time.Millisecond, 30 * time.Second, "that is when a host counts as silent and its guests may be taken over"},
-		{"fencing.patience", c.Fencing.Patience, 500 * time.Millisecond, time.Hour, "that is when a host is powered off that does not answer"},
-		{"flapping.within", c.Flapping.Within, 10 * time.Second, 30 * 24 * time.Hour, "faults count that lie no further apart"},
-		{"network.patience", c.Network.Patience, 500 * time.Millisecond, time.Hour, "that is when guests leave a host without their network"},
-		{"shutdown.within", c.Shutdown.Within, time.Second, time.Hour, "so long switchovers may take when the daemon ends"},
-		{"predict.within", c.Predict.Within, time.Minute, 366 * 24 * time.Hour, "memory errors count that lie no further apart"},
+		{"timeouts.raft_heartbeat", t.RaftHeartbeat, 0, 30 * time.Second, "it is the time to detect a lost leader, during which the cluster can't make decisions"},
+		{"timeouts.raft_election", t.RaftElection, 0, time.Minute, "it is the time an election may take, during which the cluster can't make decisions"},
+		{"timeouts.standby", t.Standby, time.Second, time.Hour, "it is the delay before an unreachable voter is replaced"},
+		{"timeouts.propose", t.Propose, 50 * time.Millisecond, time.Minute, "it is the time after which an operation's outcome is reported as unknown"},
+		{"timeouts.stop", t.Stop, 5 * time.Second, 24 * time.Hour, "it is the time after which a guest that is shutting down is forced off"},
+		{"timeouts.silence", t.Silence, 20 * time.Millisecond, 30 * time.Second, "it is the time after which a host counts as unreachable and its guests may fail over"},
+		{"fencing.patience", c.Fencing.Patience, 500 * time.Millisecond, time.Hour, "it is the delay before an unresponsive host is powered off"},
+		{"flapping.within", c.Flapping.Within, 10 * time.Second, 30 * 24 * time.Hour, "it is the window in which faults are counted"},
+		{"network.patience", c.Network.Patience, 500 * time.Millisecond, time.Hour, "it is the delay before guests are evacuated from a host that lost their network"},
+		{"shutdown.within", c.Shutdown.Within, time.Second, time.Hour, "it is the time allowed for switchovers when the daemon stops"},
+		{"predict.within", c.Predict.Within, time.Minute, 366 * 24 * time.Hour, "it is the window in which memory errors are counted"},
 	} {
 		if v := k.v.D(); v > 0 && (v < k.least || k.most < v) {
 			warnings = append(warnings, fmt.Sprintf("%s = %q is unusual: %s. Is the unit right?", k.key, k.v, k.effect))

@@ -53,13 +53,13 @@ func astray(file map[string]any) (warnings []string) {
 			setting, _ := field(typeOf(p.table[:len(p.table)-1]), p.key)
 			number := setting == reflect.TypeFor[Duration]() && err != nil // a fence agent may have a parameter "timeout", in seconds
 			if hint := home(p.table, p.key); hint != "" && !number {
-				warnings = append(warnings, fmt.Sprintf("%s: here %s is a name like any other. %s", p, p.key, hint))
+				warnings = append(warnings, fmt.Sprintf("%s: %s is read as a name here, not as a setting. %s", p, p.key, hint))
 			}
 			return
 		}
 		folded := strings.ToLower(p.String())
 		if other, twice := last[folded]; twice {
-			warnings = append(warnings, fmt.Sprintf("%s and %s are the same key, of which the lower one in the file counts: remove the other", other, p))
+			warnings = append(warnings, fmt.Sprintf("%s and %s are the same key, and the last one in the file applies: remove the other", other, p))
 		}
 		last[folded] = p.String()
 	})
@@ -84,7 +84,7 @@ func home(table []string, key string) string {
 		if n == 0 {
 			return before + "it belongs above the first [table]"
 		}
-		return before + "it belongs to [" + strings.Join(table[:n], ".") + "], above the tables in that one"
+		return before + "it belongs in [" + strings.Join(table[:n], ".") + "], above its subtables"
 	}
 	return ""
 }

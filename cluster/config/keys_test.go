@@ -14,23 +14,23 @@ func TestSettingsWithoutEffect(t *testing.T) {
 	const roles = "[login.ldap.roles]\n\"cn=staff\" = \"viewer\"\n"
 	for text, want := range map[string]string{ // nothing: no warning
 		top + "[bridges]\nlan = \"br0\"\n":                                                      "",
-		top + "[bridges]\nlan = \"br0\"\nstate_dir = \"/data\"\n":                               "bridges.state_dir: here state_dir is a name like any other. If you mean the setting of that name, move it up: it belongs above the first [table]",
+		top + "[bridges]\nlan = \"br0\"\nstate_dir = \"/data\"\n":                               "bridges.state_dir: state_dir is read as a name here, not as a setting. If you mean the setting of that name, move it up: it belongs above the first [table]",
 		top + "[bridges]\nnetwork = \"br0\"\nlog = \"br1\"\n":                                   "", // tables can't be meant
-		top + fence + "[fencing.hosts.b.parameters]\nip = \"::1\"\nsecrets_file = \"/etc/b\"\n": "it belongs to [fencing.hosts.b]",
+		top + fence + "[fencing.hosts.b.parameters]\nip = \"::1\"\nsecrets_file = \"/etc/b\"\n": "it belongs in [fencing.hosts.b]",
 		top + fence + "[fencing.hosts.b.parameters]\ntimeout = \"30\"\n":                        "", // agents have one, too
-		top + fence + "[fencing.hosts.b.parameters]\ntimeout = \"30s\"\n":                       "parameters.timeout: here timeout is a name",
+		top + fence + "[fencing.hosts.b.parameters]\ntimeout = \"30s\"\n":                       "parameters.timeout: timeout is read as a name",
 		top + "Name = \"b\"\n":                                                               "Name and name are the same key",
 		top + "[Timeouts]\nSilence = 200_000_000\n":                                          `write "200ms"`,
 		top + "[timeouts]\nStop = 60\n":                                                      `write "60s"`,
 		top + "[timeouts]\nstop = \"60ms\"\n":                                                "Is the unit right?",
 		top + "[timeouts]\nraft_heartbeat = \"500s\"":                                        "timeouts.raft_heartbeat",
-		top + "peers = [\"10.77.1.1:07700\"]\n":                                              "this machine itself",
-		top + "run_dir = \"/var/lib/pollux/\"\n":                                             "a directory of its own",
-		top + "[files]\ndumps = [\"/var/lib/pollux/dumps\"]":                                 "where no dump may go",
+		top + "peers = [\"10.77.1.1:07700\"]\n":                                              "this member's own address",
+		top + "run_dir = \"/var/lib/pollux/\"\n":                                             "use separate directories, because",
+		top + "[files]\ndumps = [\"/var/lib/pollux/dumps\"]":                                 "so no dump can be written there",
 		top + "[files]\ndumps = [\"/var/lib/pollux-dumps\"]":                                 "",
-		top + "[files]\nboot = [\"/run/pollux\"]":                                            "from which no guest boots",
-		strings.Replace(top, "10.77.2.1", "127.0.0.1", 1):                                    "no copy of a guest can come there",
-		strings.Replace(top, "10.77.1.1:7701", "127.0.1.1:7701", 1):                          "other members reach only the other",
+		top + "[files]\nboot = [\"/run/pollux\"]":                                            "so no guest can boot from there",
+		strings.Replace(top, "10.77.2.1", "127.0.0.1", 1):                                    "no guest can be replicated to it",
+		strings.Replace(top, "10.77.1.1:7701", "127.0.1.1:7701", 1):                          "other members can't reach",
 		strings.NewReplacer("10.77.1.1", "127.0.0.1", "10.77.2.1", "127.0.0.1").Replace(top): "", // a trial on one machine
 		top + "[fencing]\nwatchdog_timeout = \"1m\"":                                         "without fencing.watchdog",
 		top + "[fencing]\nwatchdog_timeout = \"30s\"":                                        "", // which is so anyway
@@ -46,7 +46,7 @@ func TestSettingsWithoutEffect(t *testing.T) {
 		top + ldap + roles: "",
 		top + strings.Replace(ldap, "example.org", "example.org:389", 1) + roles:             "write ldap://ldap.example.org:389",
 		top + strings.Replace(ldap, "ldaps://ldap.example.org", "ldap://dc1:636", 1) + roles: "write ldaps://dc1:636",
-		top + strings.Replace(ldap, "example.org", "example.org/dc=example", 1) + roles:      "what follows the server",
+		top + strings.Replace(ldap, "example.org", "example.org/dc=example", 1) + roles:      "the part after the server",
 	} {
 		c, err := Parse([]byte(text))
 		if err != nil {
@@ -66,9 +66,9 @@ func TestWhereKeysBelong(t *testing.T) {
 		"name\u00a0= \"a\"\n":                                                                              "Character 5 of the line is a no-break space",
 		"name = \u201ca\u201d\n":                                                                           "Character 8 of the line is a typographic quotation mark: type \"",
 		good + "[log]\napi_address = \"10.77.1.1:7702\"\n":                                                 "it belongs above the first [table]",
-		good + "[fencing.hosts.b]\nagent = \"/a\"\npatience = \"1s\"\n":                                    "it belongs to [fencing], above",
-		good + "[network.probe]\nlan = \"10.0.0.1\"\npatience = \"9s\"\n":                                  "it belongs to [network], above",
-		good + "[login.ldap]\nurls = [\"ldap://a\"]\nbase = \"a\"\n[login.ldap.roles]\nca_file = \"/b\"\n": "it belongs to [login.ldap], above",
+		good + "[fencing.hosts.b]\nagent = \"/a\"\npatience = \"1s\"\n":                                    "it belongs in [fencing], above",
+		good + "[network.probe]\nlan = \"10.0.0.1\"\npatience = \"9s\"\n":                                  "it belongs in [network], above",
+		good + "[login.ldap]\nurls = [\"ldap://a\"]\nbase = \"a\"\n[login.ldap.roles]\nca_file = \"/b\"\n": "it belongs in [login.ldap], above",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)

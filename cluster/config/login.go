@@ -82,40 +82,40 @@ func (l Login) validate() error {
 		}
 	}
 	file := func(key, path string) {
-		need(path == "" || filepath.IsAbs(path), "login.%s = %q: give an absolute path", key, path)
+		need(path == "" || filepath.IsAbs(path), "login.%s = %q: specify an absolute path", key, path)
 	}
 	roles := func(table string, roles map[string]access.Role) {
-		need(len(roles) > 0, "login.%s.roles: name at least one group and its role, as \"GROUP\" = \"operator\"; nobody could log in", table)
+		need(len(roles) > 0, "login.%s.roles: map at least one group to a role, like \"GROUP\" = \"operator\", or no user can log in", table)
 		need(len(roles) <= rolesMax, "login.%s.roles: %d groups, at most %d", table, len(roles), rolesMax)
 		for _, group := range slices.Sorted(maps.Keys(roles)) {
 			need(roles[group].Valid(), "login.%s.roles: %q = %q: the roles are %v", table, group, roles[group], access.Roles)
 		}
 	}
 	if d := l.LDAP; len(d.URLs) > 0 {
-		need(len(d.URLs) <= loginURLs, "login.ldap.urls: %d of them, at most %d", len(d.URLs), loginURLs)
+		need(len(d.URLs) <= loginURLs, "login.ldap.urls: %d entries, the limit is %d", len(d.URLs), loginURLs)
 		for _, text := range d.URLs {
 			u, err := url.Parse(text)
-			need(err == nil && (u.Scheme == "ldap" || u.Scheme == "ldaps") && u.Host != "", "login.ldap.urls: %q: give an address like \"ldaps://ldap.example.org\"", text)
+			need(err == nil && (u.Scheme == "ldap" || u.Scheme == "ldaps") && u.Host != "", "login.ldap.urls: %q: specify an address like \"ldaps://ldap.example.org\"", text)
 		}
-		need(d.Base != "", "login.ldap.base: name the entry below which users are, as \"dc=example,dc=org\"")
-		need(strings.Contains(d.UserFilter, NameInFilter), "login.ldap.user_filter = %q: %s has to be in it, for the name that was typed", d.UserFilter, NameInFilter)
-		need(d.GroupFilter == "" || strings.Contains(d.GroupFilter, DNInFilter), "login.ldap.group_filter = %q: %s has to be in it, for the user's entry", d.GroupFilter, DNInFilter)
-		need((d.BindDN == "") == (d.SecretsFile == ""), "login.ldap: bind_dn and secrets_file belong together")
+		need(d.Base != "", "login.ldap.base: specify the base DN of the users, like \"dc=example,dc=org\"")
+		need(strings.Contains(d.UserFilter, NameInFilter), "login.ldap.user_filter = %q: it must contain %s, which stands for the user name", d.UserFilter, NameInFilter)
+		need(d.GroupFilter == "" || strings.Contains(d.GroupFilter, DNInFilter), "login.ldap.group_filter = %q: it must contain %s, which stands for the user's DN", d.GroupFilter, DNInFilter)
+		need((d.BindDN == "") == (d.SecretsFile == ""), "login.ldap: bind_dn and secrets_file must be set together")
 		file("ldap.ca_file", d.CAFile)
 		file("ldap.secrets_file", d.SecretsFile)
 		roles("ldap", d.Roles)
 	} else if d.Base != "" || len(d.Roles) > 0 {
-		errs = append(errs, errors.New("login.ldap.urls is missing: give the directory's servers, as [\"ldaps://ldap.example.org\"]"))
+		errs = append(errs, errors.New("login.ldap.urls is missing: specify the directory's servers, as [\"ldaps://ldap.example.org\"]"))
 	}
 	if o := l.OIDC; o.Issuer != "" {
 		u, err := url.Parse(o.Issuer)
-		need(err == nil && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http" && u.Hostname() == "localhost"), "login.oidc.issuer = %q: give an address that begins with https://", o.Issuer)
-		need(o.ClientID != "", "login.oidc.client_id: give the one that the provider has for Pollux")
+		need(err == nil && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http" && u.Hostname() == "localhost"), "login.oidc.issuer = %q: specify an address that begins with https://", o.Issuer)
+		need(o.ClientID != "", "login.oidc.client_id: specify the client ID registered for Pollux at the provider")
 		file("oidc.ca_file", o.CAFile)
 		file("oidc.secrets_file", o.SecretsFile)
 		roles("oidc", o.Roles)
 	} else if o.ClientID != "" || len(o.Roles) > 0 {
-		errs = append(errs, errors.New("login.oidc.issuer is missing: give the provider's address, as \"https://sso.example.org\""))
+		errs = append(errs, errors.New("login.oidc.issuer is missing: specify the provider's address, as \"https://sso.example.org\""))
 	}
 	return errors.Join(errs...)
 }

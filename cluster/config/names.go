@@ -12,7 +12,7 @@ import (
 func (c *Config) uselessBridges() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		if err := names.Network(name); err != nil {
-			warnings = append(warnings, fmt.Sprintf("bridges: no new guest can ask for this: %v", err))
+			warnings = append(warnings, fmt.Sprintf("bridges: no new guest can use this: %v", err))
 		}
 		if err := names.Interface(c.Bridges[name]); err != nil {
 			warnings = append(warnings, fmt.Sprintf("bridges: no guest can use this: %v", err))

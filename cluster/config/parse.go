@@ -84,7 +84,7 @@ func explain(err error, file []byte) error {
 
 // lookalikes are characters that word processors and web pages put in the place of others.
 var lookalikes = map[rune]string{
-	'\u00a0': "a no-break space: type a space", '\u202f': "a no-break space: type a space", '\u200b': "a space without a width: delete it", '\ufeff': "a space without a width: delete it",
+	'\u00a0': "a no-break space: type a space", '\u202f': "a no-break space: type a space", '\u200b': "a zero-width space: delete it", '\ufeff': "a zero-width space: delete it",
 	'\u201c': "a typographic quotation mark: type \"", '\u201d': "a typographic quotation mark: type \"", '\u201e': "a typographic quotation mark: type \"",
 	'\u2018': "a typographic quotation mark: type '", '\u2019': "a typographic quotation mark: type '",
 }

@@ -37,7 +37,7 @@ func (p Placement) validate() error {
 		errs = append(errs, fmt.Errorf("placement.room: %w", err))
 	}
 	if len(p.Labels) > labelsMax {
-		errs = append(errs, fmt.Errorf("placement.labels: %d of them, at most %d", len(p.Labels), labelsMax))
+		errs = append(errs, fmt.Errorf("placement.labels: %d entries, the limit is %d", len(p.Labels), labelsMax))
 	}
 	for _, l := range p.Labels[:min(len(p.Labels), labelsMax)] {
 		if err := names.Label(l); err != nil {
@@ -45,7 +45,7 @@ func (p Placement) validate() error {
 		}
 	}
 	if p.MemoryMiB < 0 || p.MemoryMiB > memoryMiBMax {
-		errs = append(errs, fmt.Errorf("placement.memory_mib = %d: give 1 to %d, or leave it out", p.MemoryMiB, memoryMiBMax))
+		errs = append(errs, fmt.Errorf("placement.memory_mib = %d: specify 1 to %d, or omit it", p.MemoryMiB, memoryMiBMax))
 	}
 	return errors.Join(errs...)
 }

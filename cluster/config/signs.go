@@ -52,7 +52,7 @@ func (n Network) validate() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Probe)) {
 		if a := n.Probe[name]; !a.Is4() || a.IsUnspecified() || a.IsMulticast() {
-			errs = append(errs, fmt.Errorf("network.probe.%s = %q: give the IPv4 address of a machine in that network that always answers, like its router's", name, a))
+			errs = append(errs, fmt.Errorf("network.probe.%s = %q: specify an IPv4 address in that network that always responds, such as its router's", name, a))
 		}
 	}
 	return errors.Join(errs...)
@@ -73,7 +73,7 @@ func (p Predict) withDefaults() Predict {
 
 func (p Predict) validate() error {
 	if min(p.CorrectableErrors, p.UncorrectableErrors) < 1 || max(p.CorrectableErrors, p.UncorrectableErrors) > errorsMax || p.Within <= 0 {
-		return fmt.Errorf("predict: correctable_errors = %d, uncorrectable_errors = %d within %q: from 1 to %d errors, in a time above 0; off = true predicts nothing",
+		return fmt.Errorf("predict: correctable_errors = %d, uncorrectable_errors = %d within %q: use 1 to %d errors and a positive duration; off = true disables prediction",
 			p.CorrectableErrors, p.UncorrectableErrors, p.Within, errorsMax)
 	}
 	return nil

@@ -25,9 +25,9 @@ func lookForUnits(file map[string]any) (warnings []string, err error) {
 		case d.Abs() < leastMeant && p.key == strings.ToLower(p.key):
 			errs = append(errs, fmt.Errorf(`%s = %d has no unit: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
 		case d.Abs() < leastMeant:
-			warnings = append(warnings, fmt.Sprintf(`%s = %d has no unit and is taken for nanoseconds: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
+			warnings = append(warnings, fmt.Sprintf(`%s = %d has no unit and is read as nanoseconds: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
 		default:
-			warnings = append(warnings, fmt.Sprintf("%s = %d has no unit and is taken for nanoseconds: write %q", p, n, d))
+			warnings = append(warnings, fmt.Sprintf("%s = %d has no unit and is read as nanoseconds: write %q", p, n, d))
 		}
 	})
 	return warnings, errors.Join(errs...)

@@ -37,7 +37,7 @@ func TestOnePortForTwoServices(t *testing.T) {
 		`api_address = "10.77.1.1:7700"` + good,
 		`api_address = "10.77.1.1:7701"` + good,
 	} {
-		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), "a port of its own") {
+		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), "a separate port") {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -77,7 +77,7 @@ func (n *Node) Find(guest string) (pact.Assignment, error) {
 	case ok:
 		return a, nil
 	case !n.Current():
-		return a, fmt.Errorf("%w: this daemon has not heard from the cluster since its start and does not know of %q", ErrNoQuorum, guest)
+		return a, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", ErrNoQuorum, guest)
 	}
 	return a, fmt.Errorf("%w: %q", refusal.ErrNoGuest, guest)
 }
@@ -86,7 +86,7 @@ func (n *Node) Find(guest string) (pact.Assignment, error) {
 func (n *Node) FindRunning(guest string) (pact.Assignment, error) {
 	a, err := n.Find(guest)
 	if err == nil && (!a.Runs() || a.IsGone(a.Primary)) {
-		err = fmt.Errorf("%w: the guest does not run (%s)", refusal.ErrRefused, a.Mode)
+		err = fmt.Errorf("%w: the guest is not running (%s)", refusal.ErrRefused, a.Mode)
 	}
 	return a, err
 }

@@ -76,8 +76,7 @@ func (f *files) check(dir string) error {
 		return fmt.Errorf("look for snapshots: %w", err)
 	}
 	if first > 1 && (len(list) == 0 || list[0].Index < first-1) {
-		return fmt.Errorf("the log in %s begins with entry %d, and there is no snapshot of what was before: "+
-			"move the directory away, and this voter joins again under a new id", dir, first)
+		return fmt.Errorf("the log in %s begins with entry %d, and there is no snapshot of earlier entries: move the directory away, and this voter rejoins under a new ID", dir, first)
 	}
 	return nil
 }
@@ -88,7 +87,7 @@ func openLog(db string) (*raftboltdb.BoltStore, error) {
 	if _, err := os.Stat(db); errors.Is(err, fs.ErrNotExist) {
 		made := db + ".new"
 		if err := os.Remove(made); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("begin the log: %w", err)
+			return nil, fmt.Errorf("create the log: %w", err)
 		}
 		s, err := openBolt(made)
 		if err == nil {
@@ -98,7 +97,7 @@ func openLog(db string) (*raftboltdb.BoltStore, error) {
 			err = durable.Rename(made, db)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("begin the log: %w", err)
+			return nil, fmt.Errorf("create the log: %w", err)
 		}
 	}
 	s, err := openBolt(db)
@@ -106,7 +105,7 @@ func openLog(db string) (*raftboltdb.BoltStore, error) {
 		return nil, ErrLocked
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the log %s: %w; where it stays so, move it away: this voter joins again under a new id", db, err)
+		return nil, fmt.Errorf("open the log %s: %w; if this persists, move it away: this voter rejoins under a new ID", db, err)
 	}
 	reserve(db)
 	return s, nil
@@ -130,11 +129,11 @@ func openID(dir, db string, role pki.Role, name string) (string, error) {
 	}
 	switch have := err == nil; {
 	case dbErr == nil && !have:
-		return "", fmt.Errorf("%s is missing beside the log: move the directory away, and this voter joins again under a new id", path)
+		return "", fmt.Errorf("%s is missing beside the log: move the directory away, and this voter rejoins under a new ID", path)
 	case dbErr == nil:
 		id := strings.TrimSpace(string(b))
 		if n, r, ok := splitRaftID(id); !ok || n != name || r != role {
-			return "", fmt.Errorf("the log in this directory belongs to %q, this machine is %s %s", id, role, name)
+			return "", fmt.Errorf("the log in this directory belongs to %q, but this member is %s %s", id, role, name)
 		}
 		return id, nil
 	}

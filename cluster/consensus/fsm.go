@@ -215,7 +215,7 @@ func (f *fsm) admit(e entry, err error, l *raft.Log) string {
 		return refused
 	}
 	if need > Level {
-		f.stuck = fmt.Errorf("%w: entry %d of its log is of level %d, this program understands %d; install the version that the other members have", ErrOutdated, l.Index, need, Level)
+		f.stuck = fmt.Errorf("%w: entry %d of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, l.Index, need, Level)
 		f.outdated(f.stuck)
 		return f.stuck.Error()
 	}
@@ -353,7 +353,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 func (f *fsm) tooOldFor(level int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.stuck = fmt.Errorf("%w: the snapshot of its log is of level %d, this program understands %d; install the version that the other members have", ErrOutdated, level, Level)
+	f.stuck = fmt.Errorf("%w: the snapshot of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, level, Level)
 	f.outdated(f.stuck)
 	return f.stuck
 }

@@ -63,9 +63,9 @@ func (n *Node) drawKey(ctx context.Context) {
 	key := make([]byte, gossipKeyBytes)
 	rand.Read(key)
 	if v, err := n.submit(ctx, entry{Gossip: &gossipKey{Key: key}}); err != nil {
-		n.log.Warn("give gossip a new key", zap.Error(err))
+		n.log.Warn("rotate the gossip key", zap.Error(err))
 	} else if v.Applied {
-		n.log.Info("gossip gets a new key")
+		n.log.Info("rotating the gossip key")
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 )
 
 // ErrReverted says that this member's log is older than what it had once acknowledged.
-var ErrReverted = errors.New("this member's log has gone back in time")
+var ErrReverted = errors.New("this member's log was rolled back")
 
 // hearsay is how far other voters had got, by their Raft id: the highest commit index that each has told.
 type hearsay struct {
@@ -53,7 +53,7 @@ func openHearsay(dir string) (*hearsay, error) {
 		return h, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what is known of other voters: %w", err)
+		return nil, fmt.Errorf("read the saved state of other voters: %w", err)
 	}
 	if json.Unmarshal(b, &h.commit) != nil || h.commit == nil {
 		h.commit = map[string]uint64{} // it is worth less than this member's start
@@ -118,7 +118,7 @@ func (h *hearsay) write(commit map[string]uint64) error {
 		err = durable.WriteFile(h.path, append(b, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keep what is known of other voters: %w", err)
+		return fmt.Errorf("save the state of other voters: %w", err)
 	}
 	return nil
 }

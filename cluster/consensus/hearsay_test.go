@@ -24,7 +24,7 @@ func TestARevertedLogThatStays(t *testing.T) {
 	}
 	n := &Node{o: Options{Dir: dir}, log: zap.NewNop()}
 	_, err := n.beginAnew(fmt.Errorf("%w: it ends with entry 3", ErrReverted))
-	if err == nil || errors.Is(err, ErrReverted) || !strings.Contains(err.Error(), "move all that is in "+dir) {
+	if err == nil || errors.Is(err, ErrReverted) || !strings.Contains(err.Error(), "move the contents of "+dir) {
 		t.Error(err)
 	}
 }

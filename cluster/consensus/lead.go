@@ -92,7 +92,7 @@ func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
 		if !slices.Contains(removed, string(s.ID)) {
 			continue
 		}
-		n.log.Info("take out of Raft's configuration", zap.String("server", string(s.ID)))
+		n.log.Info("remove from the Raft configuration", zap.String("server", string(s.ID)))
 		n.changed(ctx, "remove", s.ID, n.raft.RemoveServer(s.ID, 0, changeLimit))
 		return true
 	}
@@ -101,7 +101,7 @@ func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
 		i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.ID == id })
 		switch {
 		case i < 0:
-			n.log.Info("enter in Raft's configuration", zap.String("server", m.RaftID))
+			n.log.Info("add to the Raft configuration", zap.String("server", m.RaftID))
 			n.changed(ctx, "add", id, n.raft.AddNonvoter(id, m.at(), 0, changeLimit))
 			return true
 		case servers[i].Address != m.at():
@@ -238,10 +238,10 @@ func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.Se
 	name, role, _ := splitRaftID(next.id)
 	var done bool
 	if next.vote {
-		n.log.Info("give the vote", zap.String("server", next.id))
+		n.log.Info("promote to voter", zap.String("server", next.id))
 		done = n.changed(ctx, "promote", s.ID, n.raft.AddVoter(s.ID, s.Address, 0, changeLimit))
 	} else {
-		n.log.Info("take the vote back", zap.String("server", next.id), zap.Bool("lost", seats[i].lost))
+		n.log.Info("demote a voter", zap.String("server", next.id), zap.Bool("lost", seats[i].lost))
 		done = n.changed(ctx, "demote", s.ID, n.raft.DemoteVoter(s.ID, 0, changeLimit))
 	}
 	if done {
@@ -295,7 +295,7 @@ func (n *Node) register(ctx context.Context) {
 				continue
 			}
 		case err == nil:
-			n.log.Error("the cluster does not take this member", zap.String("reason", v.Reason))
+			n.log.Error("the cluster rejects this member", zap.String("reason", v.Reason))
 		default:
 			n.log.Warn("register with the cluster", zap.Error(err))
 		}

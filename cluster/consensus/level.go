@@ -121,7 +121,7 @@ func (r *roster) tooNew(need int) string {
 			old = append(old, fmt.Sprintf("%s (version %s)", m.Name, version))
 		}
 	}
-	return fmt.Sprintf("not all members understand this yet: upgrade %s first", strings.Join(old, ", "))
+	return fmt.Sprintf("not all members support this yet: upgrade %s first", strings.Join(old, ", "))
 }
 
 // Level is the cluster's level, as this member's own log has it, and the names of the members that keep it below this program's. A cluster that

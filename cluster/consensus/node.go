@@ -195,9 +195,9 @@ func (n *Node) beginAnew(was error) (files, error) {
 	aside, err := putAside(n.o.Dir)
 	if err != nil {
 		// It does not wrap ErrReverted: a new start would come to the same.
-		return files{}, fmt.Errorf("%s; the log can't be put aside: %w; move all that is in %s elsewhere, and this voter joins again under a new id", was.Error(), err, n.o.Dir)
+		return files{}, fmt.Errorf("%s; the log can't be moved aside: %w; move the contents of %s elsewhere, and this voter rejoins under a new ID", was.Error(), err, n.o.Dir)
 	}
-	n.log.Error("this member joins anew", zap.Error(was), zap.String("old_log", aside))
+	n.log.Error("this member is rejoining", zap.Error(was), zap.String("old_log", aside))
 	n.o.Reverted(was, aside)
 	return openFiles(n.o.Dir, n.o.Self.Role, n.o.Self.Name, n.log)
 }
@@ -241,7 +241,7 @@ func (n *Node) open() error {
 			ID: raft.ServerID(id), Address: n.o.Self.at(),
 		}}})
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-			return errors.Join(fmt.Errorf("begin the cluster's log: %w", err), n.trans.Close(), n.store.Close())
+			return errors.Join(fmt.Errorf("create the cluster's log: %w", err), n.trans.Close(), n.store.Close())
 		}
 	}
 	if n.o.Found && n.o.Founded != nil {
@@ -291,7 +291,7 @@ func (n *Node) Close() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*n.o.Timeouts.RaftElection.D()) // the library takes two at most
 		defer cancel()
 		if err := answer(ctx, n.raft.LeadershipTransfer()); err != nil {
-			n.log.Info("leadership could not be handed on", zap.Error(err))
+			n.log.Info("leadership could not be transferred", zap.Error(err))
 		}
 	}
 	err := n.raft.Shutdown().Error()
@@ -308,7 +308,7 @@ func answer(ctx context.Context, f raft.Future) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("no answer from Raft: %w", ctx.Err())
+		return fmt.Errorf("no response from Raft: %w", ctx.Err())
 	}
 }
 
@@ -507,7 +507,7 @@ func (n *Node) keepWarm(ctx context.Context) {
 			}
 		}
 		if err := n.said.save(n.servers(), time.Now()); err != nil {
-			n.log.Warn("another voter that goes back in time may not be noticed", zap.Error(err))
+			n.log.Warn("a rollback of another voter may go undetected", zap.Error(err))
 		}
 		select {
 		case <-ctx.Done():
@@ -525,12 +525,12 @@ func (n *Node) keepInTouch(ctx context.Context, at string) {
 	st, err := n.ask(ctx, "raft", at, time.Second)
 	if last := n.raft.LastIndex(); err == nil && st.Recalls > last && !n.stalled.Swap(true) {
 		if err := n.said.keep(n.o.Self.RaftID, st.Recalls); err != nil {
-			n.log.Warn("the next start has to ask once more", zap.Error(err))
+			n.log.Warn("the check must be repeated at the next start", zap.Error(err))
 		}
 		n.o.Stalled(fmt.Errorf("%w: it ends with entry %d, and %s knows that entry %d was committed here", ErrReverted, last, at, st.Recalls))
 	}
 	if err == nil && st.LaterIs == laterRuns && !n.stalled.Swap(true) {
-		n.o.Stalled(fmt.Errorf("%w: %s has met start %d of it, this is start %d. Switch one of the two off", ErrCopied, at, st.Later.Number, n.start.Number))
+		n.o.Stalled(fmt.Errorf("%w: %s has seen its start number %d, and this is number %d. Switch one of the two off", ErrCopied, at, st.Later.Number, n.start.Number))
 	}
 }
 

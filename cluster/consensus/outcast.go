@@ -24,7 +24,7 @@ import (
 // word beside its log, which counts no more, and takes part in nothing from then on.
 
 // ErrOutcast says that the cluster goes on without this member.
-var ErrOutcast = errors.New("this machine is no member of its cluster any more")
+var ErrOutcast = errors.New("this machine is no longer a member of its cluster")
 
 const (
 	codeGivenUp = "given_up" // until level 2: the only one that all members obey
@@ -41,16 +41,16 @@ func (r *roster) fate(p pki.Peer) error {
 	_, member := r.Members[p.Name]
 	switch {
 	case r.gaveUp(p.Serial):
-		told.Message = "the cluster goes on without " + p.Name + ", by an operator's order"
+		told.Message = "an operator recovered the cluster without " + p.Name
 	case !r.isRevoked(p.Serial):
 		return nil
 	case member:
 		// Connections that were made before a renewal may show the old certificate still. Until level 2: a member can't tell that from
 		// its own end, and does not know this code.
 		told.Code = wire.CodeRevoked
-		told.Message = "this certificate of " + p.Name + " was revoked, and a machine with another one has its place"
+		told.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
 	default:
-		told.Message = p.Name + " was removed or revoked, by an operator's order"
+		told.Message = p.Name + " was removed or revoked by an operator"
 	}
 	return told
 }
@@ -89,7 +89,7 @@ func (n *Node) lookAtOwnFate() {
 func Remember(dir string, was error) error {
 	path := filepath.Join(dir, outcastFile)
 	if err := errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(path, []byte(was.Error()+"\n"), 0o600)); err != nil {
-		return errors.Join(was, fmt.Errorf("remember that: %w", err))
+		return errors.Join(was, fmt.Errorf("record the removal: %w", err))
 	}
 	return was
 }
@@ -104,7 +104,7 @@ func Told(self *pki.Identity, from string, err error) error {
 	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != wire.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s says that %s", ErrOutcast, whose(from), e.Message)
+	return fmt.Errorf("%w: %s reports that %s", ErrOutcast, whose(from), e.Message)
 }
 
 func whose(at string) string {
@@ -147,7 +147,7 @@ func Outcast(dir string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("find out whether this machine is a member still: %w", err)
+		return fmt.Errorf("check whether this machine is still a member: %w", err)
 	}
 	return &outcast{strings.TrimSpace(string(text))}
 }

@@ -20,9 +20,9 @@ import (
 
 var (
 	// ErrUnknown says that nobody can tell whether the command was or will be committed.
-	ErrUnknown = errors.New("the outcome is not known")
+	ErrUnknown = errors.New("the outcome is unknown")
 	// ErrNoQuorum says that the command was certainly not submitted: no leader took it.
-	ErrNoQuorum = errors.New("no leader with a majority of the voters could be reached")
+	ErrNoQuorum = errors.New("no quorum: no cluster leader is reachable")
 	// ErrForbidden says that the member may not say that. It was not submitted.
 	ErrForbidden = errors.New("forbidden")
 )
@@ -127,7 +127,7 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (pact.Verdi
 	}
 	ways := n.ways(via)
 	if len(ways) == 0 {
-		return pact.Verdict{}, fmt.Errorf("%w, and knows of nobody else to ask", errNotLeader)
+		return pact.Verdict{}, fmt.Errorf("%w, and no other member is known", errNotLeader)
 	}
 	return n.firstVerdict(ctx, ways, s, via)
 }
@@ -272,7 +272,7 @@ const (
 func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q proposal
 	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > hopsMax {
-		return nil, &wire.RPCError{Status: http.StatusBadRequest, Code: codeForbidden, Message: "this is no proposal"}
+		return nil, &wire.RPCError{Status: http.StatusBadRequest, Code: codeForbidden, Message: "invalid proposal"}
 	}
 	left := min(time.Duration(q.TimeoutMs)*time.Millisecond, 10*n.o.Timeouts.Propose.D())
 	ctx, cancel := context.WithTimeout(withShown(ctx, q.User), left)
@@ -375,7 +375,7 @@ func mayPropose(who pki.Peer, c pact.Command) error {
 		return errors.New("the empty entry is the leader's own")
 	}
 	if who.Role != pki.RoleHost || c.By.Host != who.Name {
-		return fmt.Errorf("%s %s can't speak for %v", who.Role, who.Name, c.By)
+		return fmt.Errorf("%s %s can't act for %v", who.Role, who.Name, c.By)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ type Offline struct {
 // OpenOffline opens it. It makes nothing where there is none.
 func OpenOffline(dir string, role pki.Role, name string, log *zap.Logger) (*Offline, error) {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no log in %s: this machine has nothing that the cluster could go on from", dir)
+		return nil, fmt.Errorf("there is no log in %s: the cluster can't be recovered from this member", dir)
 	}
 	f, err := openFiles(dir, role, name, log)
 	if err != nil {
@@ -113,12 +113,12 @@ func (o *Offline) Recover(givenUp []string) error {
 	}
 	i := slices.IndexFunc(o.knows, func(s raft.Server) bool { return string(s.ID) == r.Self })
 	if i < 0 {
-		return fmt.Errorf("%s is not in the configuration that its own log has: it can't go on from it", r.Self)
+		return fmt.Errorf("%s is not in the Raft configuration of its own log: the cluster can't be recovered from it", r.Self)
 	}
 	alone := o.knows[i]
 	alone.Suffrage = raft.Voter
 	if err := raft.RecoverCluster(o.config, &heir{newFSM(), givenUp}, o.files.store, o.files.store, further{o.files.snaps}, o.trans, raft.Configuration{Servers: []raft.Server{alone}}); err != nil {
-		return fmt.Errorf("go on from this log alone: %w", err)
+		return fmt.Errorf("recover from this log: %w", err)
 	}
 	return o.files.raiseTerm()
 }

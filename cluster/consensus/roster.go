@@ -210,7 +210,7 @@ func (f *fsm) takesOut(raftID string) error {
 	if !slices.Contains(f.roster.Removed, raftID) || f.roster.Members[name].RaftID == raftID {
 		return nil
 	}
-	return fmt.Errorf("%w: its own log says that %s was taken out of the cluster", ErrOutcast, name)
+	return fmt.Errorf("%w: its own log says that %s was removed from the cluster", ErrOutcast, name)
 }
 
 func (r *roster) isRevoked(serial string) bool { return slices.Contains(r.Revoked, serial) }

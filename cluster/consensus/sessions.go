@@ -66,7 +66,7 @@ func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (acces
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	if n.fsm.gone(g) {
-		return refuse("it was ended, or the members never came to know of it")
+		return refuse("it was ended, or never replicated to the members")
 	}
 	u, known := n.fsm.access.Users[g.User]
 	switch g.Way {
@@ -77,21 +77,21 @@ func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (acces
 		l, err := board.Read[logins.Login](d)
 		switch {
 		case !known || err != nil || l.Of != u.Origin():
-			return refuse("the user was removed, or has no password any more")
+			return refuse("the user was removed, or no longer has a password")
 		case !access.Signs(l.Key, purpose, word.Body, word.Signature):
 			return refuse("the password was changed")
 		}
 		return u, nil
 	case sessions.ByDirectory, sessions.ByProvider:
 		if known {
-			return refuse("the cluster has a user of that name by now")
+			return refuse("a local user of that name now exists")
 		}
 		if !access.ValidName(g.User) || !g.Role.Valid() {
-			return refuse("it names no role")
+			return refuse("it has no role")
 		}
 		return access.User{Name: g.User, Role: g.Role, CreatedUnix: g.Begun}, nil
 	}
-	return refuse("it was begun in a way that this member does not know")
+	return refuse("this member does not support its login method")
 }
 
 // ListSession has all members know of a new session, so that it can be seen and ended.
@@ -119,7 +119,7 @@ func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 	}
 	for _, d := range forgotten {
 		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, refusal.ErrRefused) { // refused: another login has forgotten it
-			return fmt.Errorf("forget a session that was ended: %w", err)
+			return fmt.Errorf("delete an ended session: %w", err)
 		}
 	}
 	return nil
@@ -269,7 +269,7 @@ func (n *Node) forgetSessions(ctx context.Context) {
 	})
 	for _, d := range overSessions(own, time.Now()) {
 		if err := n.Post(ctx, d, nil, ""); err != nil {
-			n.log.Debug("forget a session that is over; the next login tries again", zap.Error(err))
+			n.log.Debug("delete an expired session; the next login retries", zap.Error(err))
 			return
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // long as it lives. Only a new start gets it out of that.
 
 // ErrStalled says that this node leads and can't decide anything any more.
-var ErrStalled = errors.New("a transfer of the leadership hangs: nothing is decided")
+var ErrStalled = errors.New("a leadership transfer is stalled: the cluster can't make decisions")
 
 // stallLimit is how long a transfer may take, beyond what the library allows it: two elections.
 const stallLimit = 3 * time.Second
@@ -45,7 +45,7 @@ func (n *Node) watchHandover(ctx context.Context, since *time.Time) {
 	if time.Since(*since) < n.stallTime() || n.stalled.Swap(true) {
 		return
 	}
-	n.log.Error("this node has to start anew", zap.Error(ErrStalled))
+	n.log.Error("this Raft node must restart", zap.Error(ErrStalled))
 	n.o.Stalled(fmt.Errorf("%w since %s", ErrStalled, since.Format(time.TimeOnly)))
 }
 

@@ -39,7 +39,7 @@ import (
 
 var (
 	// ErrCopied says that this member runs elsewhere as well, from the same log.
-	ErrCopied = errors.New("this member runs twice")
+	ErrCopied = errors.New("this member is running twice")
 	// ErrMoved says that this member's log was copied or moved, and that it is not known yet whether the original runs.
 	ErrMoved = errors.New("this member's state was copied or moved")
 )
@@ -79,7 +79,7 @@ func readStart(dir string) (last lastStart, err error) {
 		return last, nil // the first start, or stored before level 2
 	}
 	if err != nil {
-		return last, fmt.Errorf("read which start this is: %w", err)
+		return last, fmt.Errorf("read the start counter: %w", err)
 	}
 	if json.Unmarshal(b, &last) != nil {
 		return lastStart{}, nil //nolint:nilerr // as before the first start: the others know
@@ -93,7 +93,7 @@ func (s lastStart) write(dir string) error {
 		err = durable.WriteFile(filepath.Join(dir, startFile), append(b, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("note that this member starts: %w", err)
+		return fmt.Errorf("write the start counter: %w", err)
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (n *Node) begin() error {
 	err = lastStart{n.start, n.o.Place}.write(n.o.Dir)
 	if durable.NoRoom(err) {
 		// It has no number then, as with a program that knows of none. To start matters more: its vote may be needed.
-		n.log.Warn("a copy of this member would not be found out until it starts again", zap.Error(err))
+		n.log.Warn("a clone of this member would go undetected until its next start", zap.Error(err))
 		n.start, err = Start{}, nil
 	}
 	return err
@@ -168,13 +168,13 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 		name, _, _ := splitRaftID(voter)
 		switch {
 		case st.Elsewhere != "":
-			err = fmt.Errorf("%w: %s reaches it at %s as well. One of the two is a copy: switch it off. This one takes no part while the other one runs", ErrCopied, name, st.Elsewhere)
+			err = fmt.Errorf("%w: %s also reaches it at %s. One of the two is a clone: switch it off. This one stays inactive while the other one runs", ErrCopied, name, st.Elsewhere)
 		case st.Recalls > last:
 			reverted = fmt.Errorf("%w: it ends with entry %d, and %s knows that entry %d was committed here", ErrReverted, last, at, st.Recalls)
 		case st.Later != (Start{}) && st.LaterIs != laterGone:
-			err = fmt.Errorf("%w, or did until just now: %s knows its start %d, and the last one from here was %d. Switch one of the two off. This one takes no part while the other one runs", ErrCopied, name, st.Later.Number, was.Number)
+			err = fmt.Errorf("%w, or was until just now: %s has seen its start number %d, and the last one from here was %d. Switch one of the two off. This one stays inactive while the other one runs", ErrCopied, name, st.Later.Number, was.Number)
 		case st.Later != (Start{}):
-			reverted = fmt.Errorf("%w: its last start from here was %d, and %s has met start %d", ErrReverted, was.Number, name, st.Later.Number)
+			reverted = fmt.Errorf("%w: its last start number from here was %d, but %s has seen %d", ErrReverted, was.Number, name, st.Later.Number)
 		}
 	}
 	for _, s := range servers {
@@ -198,7 +198,8 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 		}
 	}
 	if err == nil && moved && len(silent) > 0 {
-		err = fmt.Errorf("%w: the original may still run. It takes part once these have answered: %s. If they have other addresses now, name those in `peers` of each machine's configuration. If the original is switched off for good, remove %s and start this daemon again",
+		err = fmt.Errorf("%w: the original may still be running. It becomes active once these members have responded: %s. "+
+			"If their addresses have changed, list them in `peers` of each member's configuration. If the original is permanently off, remove %s and restart this daemon",
 			ErrMoved, strings.Join(silent, ", "), filepath.Join(n.o.Dir, startFile))
 	}
 	if err != nil {
@@ -288,7 +289,8 @@ func (n *Node) hears(id string, s Start) (Start, standing) {
 	how := m.standing(now)
 	if how == laterRuns && now.Sub(m.since) >= overlap {
 		name, _, _ := splitRaftID(id)
-		n.o.Copied(name, fmt.Sprintf("%s runs twice, from the same state: it was copied, or started again elsewhere while it ran. Start %d of it is refused, start %d has the vote. Switch one of the two off", name, s.Number, m.start.Number))
+		n.o.Copied(name, fmt.Sprintf("%s is running twice from the same state: it was cloned, or started elsewhere while it ran. "+
+			"Its start number %d is rejected, number %d has the vote. Switch one of the two off", name, s.Number, m.start.Number))
 	}
 	return m.start, how
 }
@@ -301,7 +303,7 @@ func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string,
 		return "", false
 	}
 	if q.Moved {
-		n.o.Copied(name, name+" was copied or moved, or may have been: it has no vote until all other voters have answered it. Its log says what to do if one of them never will")
+		n.o.Copied(name, name+" may have been copied or moved: it has no vote until all other voters have responded to it. Its log explains what to do if one of them never will")
 	}
 	servers := n.servers()
 	i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == q.RaftID })
@@ -320,7 +322,7 @@ func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string,
 	}
 	_, address = wire.Split(string(servers[i].Address))
 	_, copied := wire.Split(q.At)
-	n.log.Warn("a copy of a member is refused", zap.String("member", name), zap.String("runs_at", address), zap.String("copy_at", copied))
-	n.o.Copied(name, fmt.Sprintf("%s runs at %s, and a copy of it was started at %s: the copy is refused. Switch it off", name, address, copied))
+	n.log.Warn("a clone of a member was rejected", zap.String("member", name), zap.String("runs_at", address), zap.String("copy_at", copied))
+	n.o.Copied(name, fmt.Sprintf("%s runs at %s, and a clone of it was started at %s: the clone is rejected. Switch it off", name, address, copied))
 	return address, false
 }

@@ -67,10 +67,10 @@ func newTransport(t *raft.NetworkTransport) *transport {
 // sends it to anybody, and goes on with its heartbeats meanwhile: nothing would be decided until its disk answers, and nobody else be
 // elected (https://github.com/hashicorp/raft/issues/503). So it falls silent. A voter that leads no more, and whose disk hangs still, answers no heartbeat either: it could not take
 // what comes with the next one.
-var errDiskHangs = errors.New("a write to this member's log does not end")
+var errDiskHangs = errors.New("a write to this member's log is stalled")
 
 // errNoVote is the answer of a voter that must not vote.
-var errNoVote = errors.New("no vote: this log does not know of its own member")
+var errNoVote = errors.New("no vote: this log does not contain its own member")
 
 // Consumer is where the library hears what others ask of it.
 func (t *transport) Consumer() <-chan raft.RPC { return t.passed }

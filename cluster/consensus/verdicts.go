@@ -43,7 +43,7 @@ func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (pa
 		}
 		select {
 		case <-ctx.Done():
-			return pact.Verdict{}, fmt.Errorf("%w: no answer from Raft: %w", ErrUnknown, ctx.Err())
+			return pact.Verdict{}, fmt.Errorf("%w: no response from Raft: %w", ErrUnknown, ctx.Err())
 		case <-first.done:
 			if first.err == nil { // else the way of that copy may have broken, and not this one
 				return first.verdict, nil

@@ -177,7 +177,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	started := audit.Event{Time: time.Now(), Kind: audit.DaemonStart, Actor: "daemon", Detail: map[string]any{"version": d.version, "role": string(d.role)}}
 	var late []audit.Event
 	if err := d.audit.Record(d.ctx, started); err != nil {
-		d.log.Error("the event log can't be written; guests go on, and orders are refused", zap.Error(err))
+		d.log.Error("the event log can't be written; guests keep running, but operations are refused", zap.Error(err))
 		late = append(late, started)
 	}
 	d.tasks.Begin(func() { d.records.Run(d.ctx, d.audit, late) })
@@ -461,7 +461,7 @@ func (d *Daemon) admit(name string, role pki.Role) error {
 	defer cancel()
 	for !d.up.Load() {
 		if !throttle.Sleep(ctx, catchUpEvery) {
-			return fmt.Errorf("%w: this daemon is only just starting", refusal.ErrUnreachable)
+			return fmt.Errorf("%w: this daemon is still starting", refusal.ErrUnreachable)
 		}
 	}
 	return d.members.Admit(d.ctx, name, role)

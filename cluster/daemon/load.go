@@ -100,7 +100,7 @@ type loadQuestion struct {
 func (d *Daemon) answerLoad(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q loadQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("read the question for the load: %w", err)
+		return nil, fmt.Errorf("read the load query: %w", err)
 	}
 	return d.ownLoad(ctx, q), nil
 }

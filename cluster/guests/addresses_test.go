@@ -25,7 +25,7 @@ func TestAddressesAreUsedOnce(t *testing.T) {
 		"its own":           {"records", card("52:54:00:aa:bb:01", "lan"), true}, // that there is such a guest is said elsewhere
 	} {
 		err := checkAddresses(c.guest, c.nets, there)
-		if c.free != (err == nil) || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "card 1: the guest records has the MAC address 52:54:00:aa:bb:01")) {
+		if c.free != (err == nil) || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "NIC 1: the guest records already has the MAC address 52:54:00:aa:bb:01")) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

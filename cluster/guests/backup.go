@@ -23,7 +23,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 		return "", fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	if !a.Spec.KeepsState() {
-		return "", fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
+		return "", fmt.Errorf("%w: the guest has no writable disk", refusal.ErrRefused)
 	}
 	return copyOn(a, host, c.p.tells)
 }
@@ -38,5 +38,5 @@ func copyOn(a pact.Assignment, host string, alive func(host string) bool) (strin
 			return h, nil
 		}
 	}
-	return "", fmt.Errorf("%w: %s holds no whole copy of the guest just now", refusal.ErrRefused, plain.Shell(host))
+	return "", fmt.Errorf("%w: %s currently has no complete disk copy of the guest", refusal.ErrRefused, plain.Shell(host))
 }

@@ -50,7 +50,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		return err
 	}
 	if o.Loss == "" && (o.Host != "" || len(o.HostsOff) > 0) {
-		return fmt.Errorf("%w: a host is chosen only by an order that accepts a loss; without one the guest starts where its current disk is (%s)", refusal.ErrRefused, a.CurrentDisk.Host)
+		return fmt.Errorf("%w: a host can only be chosen when accepting data loss; otherwise the guest starts where its current disk is (%s)", refusal.ErrRefused, a.CurrentDisk.Host)
 	}
 	if o.Loss == "" {
 		if a.Runs() || a.Suspended.Stands() {
@@ -63,14 +63,14 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 			refusal.ErrRefused, plain.Shell(name))
 	}
 	if !slices.Contains(a.Spec.Hosts, o.Host) {
-		return fmt.Errorf("%w: name the host whose disk copy is to be used, one of %v", refusal.ErrRefused, a.Spec.Hosts)
+		return fmt.Errorf("%w: specify the host whose disk copy to use, one of %v", refusal.ErrRefused, a.Spec.Hosts)
 	}
 	if slices.Contains(o.HostsOff, o.Host) {
 		return fmt.Errorf("%w: %s can't be off and start the guest", refusal.ErrRefused, o.Host)
 	}
 	for _, p := range []pact.Party{a.Primary, a.Replica} {
 		if a.Runs() && !p.IsZero() && !a.IsGone(p) && p.Host != o.Host && !slices.Contains(o.HostsOff, p.Host) {
-			return fmt.Errorf("%w: %v may still have the guest in its memory; say that %s is off if it is (and only then)", refusal.ErrRefused, p, p.Host)
+			return fmt.Errorf("%w: %v may still have the guest in its memory; confirm that %s is off, but only if it is", refusal.ErrRefused, p, p.Host)
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 		})
 	}
 	if err := c.p.Orders.Give(ctx, a.Primary.Host, o); err != nil {
-		return fmt.Errorf("%w: the guest is meant to stop from now on, but its host %s can't be told how: %w", refusal.ErrUnreachable, a.Primary.Host, err)
+		return fmt.Errorf("%w: the stop is recorded, but its options could not be sent to host %s: %w", refusal.ErrUnreachable, a.Primary.Host, err)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (c *Control) StopBlocked(a pact.Assignment) error {
 	if !a.Runs() || c.p.tells(host) || c.p.Reports.Hears(host) {
 		return nil
 	}
-	return fmt.Errorf("%w: the guest's host %s does not answer. The stop is recorded, and completes when %s is back", refusal.ErrUnreachable, host, host)
+	return fmt.Errorf("%w: the guest's host %s is not responding. The stop is recorded, and completes when %s is back", refusal.ErrUnreachable, host, host)
 }
 
 // CheckSwitchover says why the roles can't be exchanged.
@@ -217,7 +217,7 @@ func (c *Control) CheckProtect(ctx context.Context, name string) (pact.Assignmen
 	switch {
 	case err != nil:
 	case !a.Runs() && a.Desired == pact.DesiredRunning:
-		err = fmt.Errorf("%w: the guest does not run yet, and gets its replica by itself once it does", refusal.ErrRefused)
+		err = fmt.Errorf("%w: the guest is not running yet, and gets its replica automatically once it is", refusal.ErrRefused)
 	case !a.Runs():
 		err = fmt.Errorf("%w: the guest is %s; start it first", refusal.ErrRefused, a.Mode)
 	case a.Mode == pact.Solo:
@@ -277,7 +277,7 @@ func (c *Control) why(a pact.Assignment) string {
 func (c *Control) CheckDump(name, path string) (pact.Assignment, error) {
 	a, err := c.p.Node.FindRunning(name)
 	if err == nil && (!filepath.IsAbs(path) || filepath.Clean(path) != path) {
-		err = fmt.Errorf("%w: %q is no clean absolute path; the file is written on the primary's host", refusal.ErrRefused, path)
+		err = fmt.Errorf("%w: %q is not a normalized absolute path; the file is written on the primary's host", refusal.ErrRefused, path)
 	}
 	if bad := names.File(path); err == nil && bad != nil {
 		err = fmt.Errorf("%w: %w", refusal.ErrRefused, bad)
@@ -292,7 +292,7 @@ func (c *Control) CheckBalloon(name string, keep uint64) (pact.Assignment, error
 		return a, err
 	}
 	if size := a.Spec.MemoryBytes; keep > size || keep < min(minBalloon, size) {
-		return a, fmt.Errorf("%w: the guest keeps between %d and %d bytes of its memory", refusal.ErrRefused, min(minBalloon, size), size)
+		return a, fmt.Errorf("%w: the guest must keep between %d and %d bytes of its memory", refusal.ErrRefused, min(minBalloon, size), size)
 	}
 	return a, nil
 }

@@ -62,7 +62,7 @@ func (p *Parts) tells(host string) bool {
 func (p *Parts) give(ctx context.Context, host string, o orders.Order) error {
 	o.Operator = operators.Name(o.Operator)
 	if err := p.Orders.Give(ctx, host, o); err != nil {
-		return fmt.Errorf("give the order to %s: %w", host, err)
+		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil
 }

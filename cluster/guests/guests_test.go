@@ -150,10 +150,10 @@ func TestCheckStart(t *testing.T) {
 		want string // what is wrong; "": nothing
 	}{
 		"as usual":                       {StartOptions{}, ""},
-		"a host without a loss":          {StartOptions{Host: "a"}, "only by an order that accepts a loss"},
+		"a host without a loss":          {StartOptions{Host: "a"}, "when accepting data loss"},
 		"a host that is none of its own": {StartOptions{Loss: "today", Host: "c"}, "one of [a b]"},
 		"the host that is off":           {StartOptions{Loss: "today", Host: "a", HostsOff: []string{"a"}}, "a can't be off"},
-		"the other one may have it":      {StartOptions{Loss: "today", Host: "a"}, "say that b is off"},
+		"the other one may have it":      {StartOptions{Loss: "today", Host: "a"}, "confirm that b is off"},
 		"the other one is off":           {StartOptions{Loss: "today", Host: "a", HostsOff: []string{"b"}}, ""},
 	} {
 		err := c.CheckStart("g", o.StartOptions)
@@ -180,7 +180,7 @@ func TestWhatIsOnlyTried(t *testing.T) {
 	consensustest.Guest(t, p.Node, "runs", spec, pact.Command{Kind: pact.Start, By: a1})
 	consensustest.Guest(t, p.Node, "waits", spec, pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning})
 	c := NewControl(p)
-	for name, want := range map[string]string{"runs": "one host only", "waits": "does not run yet"} {
+	for name, want := range map[string]string{"runs": "only one host", "waits": "is not running yet"} {
 		if _, err := c.CheckProtect(t.Context(), name); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -201,11 +201,11 @@ func TestCheckSwitchover(t *testing.T) {
 		silent error
 		want   error
 	}{
-		"all is well":       {},
-		"b is ending":       {says: peers.HostInfo{Leaving: true}, want: refusal.ErrUnreachable},
-		"b does not answer": {silent: errors.New("no route"), want: refusal.ErrUnreachable},
-		"b has no network":  {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: refusal.ErrRefused},
-		"nor another one's": {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
+		"all is well":         {},
+		"b is ending":         {says: peers.HostInfo{Leaving: true}, want: refusal.ErrUnreachable},
+		"b is not responding": {silent: errors.New("no route"), want: refusal.ErrUnreachable},
+		"b has no network":    {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: refusal.ErrRefused},
+		"nor another one's":   {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
 	} {
 		p.Evacuation = evacuation.New(evacuation.Parts{
 			Config: p.Config, Quarantine: p.Quarantine, Ask: func(context.Context, string) (peers.HostInfo, error) { return c.says, c.silent },
@@ -229,8 +229,8 @@ func TestPlaces(t *testing.T) {
 	}{
 		{[]string{"a", "b"}, ""},
 		{[]string{"a"}, ""},
-		{[]string{"b"}, "Exchange the roles first: `pollux guest switchover g`"},
-		{[]string{"a", "c"}, "c is no member of the cluster"},
+		{[]string{"b"}, "Switch over first: `pollux guest switchover g`"},
+		{[]string{"a", "c"}, "c is not a member of the cluster"},
 		{nil, "refused"},
 	} {
 		a, err := s.Check(t.Context(), "g", c.hosts)

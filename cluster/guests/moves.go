@@ -59,11 +59,11 @@ func (s *Places) AwaitHosts(ctx context.Context, name string, hosts []string) er
 		case slices.Equal(slices.Sorted(slices.Values(a.Spec.Hosts)), slices.Sorted(slices.Values(hosts))): // Set may have put the host of an image first
 			return nil
 		case !ok || !slices.Equal(m.Hosts, hosts):
-			return fmt.Errorf("%w: the guest was given other hosts before its replica had moved", refusal.ErrRefused)
+			return fmt.Errorf("%w: the guest's hosts changed before its replica had moved", refusal.ErrRefused)
 		case m.GivenUp != "":
-			return fmt.Errorf("%w: the move of the replica to %s was given up: %s. Put that right, and give the order again", refusal.ErrRefused, m.To, m.GivenUp)
+			return fmt.Errorf("%w: the move of the replica to %s was abandoned: %s. Fix the cause, and run the command again", refusal.ErrRefused, m.To, m.GivenUp)
 		case !throttle.Sleep(ctx, 5*waitEvery):
-			return fmt.Errorf("%w: the disks are still being copied to %s while %s protects the guest; the move goes on, and `pollux status` shows how far it is", refusal.ErrTimeout, m.To, m.From)
+			return fmt.Errorf("%w: the disks are still being copied to %s while %s protects the guest; the move continues, and `pollux status` shows its progress", refusal.ErrTimeout, m.To, m.From)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 	}
 	late := h.stuck(time.Now(), d.Version, f.Copy) > s.patience
 	if late {
-		f.Stuck = fmt.Sprintf("it has got nowhere for %v: %s", s.patience, trouble)
+		f.Stuck = fmt.Sprintf("it has made no progress for %v: %s", s.patience, trouble)
 	}
 	step, why := move.Next(a, m, f)
 	if step == move.Finish && a.Runs() && a.Replica.Host != m.To {
@@ -254,9 +254,9 @@ func (s *Places) facts(ctx context.Context, a pact.Assignment, m Move) (f move.F
 	}
 	info, err := s.p.Reports.Of(ctx, m.To, peers.AnswerTime)
 	if err != nil {
-		return f, taker, m.To + " does not answer"
+		return f, taker, m.To + " is not responding"
 	}
-	trouble = cmp.Or(info.Notes[a.Guest], m.To+" takes no disks")
+	trouble = cmp.Or(info.Notes[a.Guest], m.To+" is not accepting the disks")
 	for _, p := range info.Processes {
 		if p.Guest == a.Guest && p.Address != "" && p.Status != nil && p.Status.Role != link.RoleLoser {
 			taker = link.Peer{Party: p.Party, Address: p.Address, Also: p.Also}

@@ -60,7 +60,7 @@ func (s *Places) Check(ctx context.Context, name string, hosts []string) (pact.A
 		return a, fmt.Errorf("%w: %s. %s", refusal.ErrRefused, why, s.p.Hosts.WayOut(a, leaves))
 	}
 	if host := s.p.Hosts.OnlyImage(ctx, a, leaves); host != "" {
-		return a, fmt.Errorf("%w: the guest was never started, and the image that it is to start from may lie on %s alone. Copy it to another of its hosts, or delete the guest and create it anew", refusal.ErrRefused, host)
+		return a, fmt.Errorf("%w: the guest was never started, and its initial image may exist only on %s. Copy it to another of its hosts, or delete the guest and create it again", refusal.ErrRefused, host)
 	}
 	var why []string
 	for _, h := range hosts {
@@ -145,7 +145,7 @@ func (s *Places) Set(ctx context.Context, name string, hosts []string, operator 
 		return err
 	}
 	if err := s.post(ctx, s.p.Node.Document(move.Kind, name), &m); err != nil {
-		return fmt.Errorf("the guest has the hosts %s now, and the move of its replica has not begun; give the order again: %w", strings.Join(m.During(), ","), err)
+		return fmt.Errorf("the guest's hosts are now %s, but the move of its replica has not started; run the command again: %w", strings.Join(m.During(), ","), err)
 	}
 	return nil
 }
@@ -181,12 +181,12 @@ func (s *Places) CheckRenew(ctx context.Context, name string) (pact.Assignment, 
 	switch {
 	case err != nil:
 	case a.Mode != pact.Protected || len(a.Gone) > 0:
-		err = fmt.Errorf("%w: it is %s. A replica that is made now is of the installed version by itself", refusal.ErrUnprotected, a.Mode)
+		err = fmt.Errorf("%w: it is %s. A new replica uses the installed version automatically", refusal.ErrUnprotected, a.Mode)
 	case a.Desired != pact.DesiredRunning:
 		err = fmt.Errorf("%w: the guest is meant to stop", refusal.ErrRefused)
 	default:
 		if why := cmp.Or(s.p.Quarantine.Bars(a, a.Replica.Host, judge.NewReplica), s.p.Hosts.Bars(ctx, a, a.Replica.Host)); why != "" {
-			err = fmt.Errorf("%w: it would have no copy afterwards: %s", refusal.ErrRefused, why)
+			err = fmt.Errorf("%w: it would have no replica afterwards: %s", refusal.ErrRefused, why)
 		}
 	}
 	return a, err
@@ -214,12 +214,12 @@ func (s *Places) letGo(ctx context.Context, a pact.Assignment) error {
 		if s.moves(ctx, a) {
 			return nil
 		}
-		return fmt.Errorf("%w: the guest is still protected by %s, which can't be released (%w); if that machine is lost for good, order `pollux member revoke %s`",
+		return fmt.Errorf("%w: the guest is still protected by %s, which can't be released (%w); if that machine is permanently lost, run `pollux member revoke %s`",
 			refusal.ErrUnreachable, a.Replica.Host, err, plain.Shell(a.Replica.Host))
 	}
 	for ended := false; !s.moves(ctx, a); {
 		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %s has taken the order to go on without %s, and may still carry it out: look at `pollux guest status %s`, and give the order again",
+			return fmt.Errorf("%w: %s accepted the request to continue without %s, and may still complete it: check `pollux guest status %s`, and run the command again",
 				refusal.ErrTimeout, a.Primary.Host, a.Replica.Host, plain.Shell(a.Guest))
 		}
 		// Until level 2: a primary may not know the order. It goes on alone as well when its replica's process ends; but who is not sure that the

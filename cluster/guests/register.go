@@ -30,11 +30,11 @@ func (r *Register) CheckCreate(name string, spec pact.Spec) error {
 	}
 	for _, h := range spec.Hosts {
 		if m, ok := r.p.Node.Member(h); !ok && !r.p.Node.Current() {
-			return fmt.Errorf("%w: this daemon has not heard from the cluster since its start and does not know of %q", consensus.ErrNoQuorum, h)
+			return fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", consensus.ErrNoQuorum, h)
 		} else if !ok {
-			return fmt.Errorf("%w: %q is no host of this cluster: those are %s", refusal.ErrRefused, h, strings.Join(r.hosts(), " and "))
+			return fmt.Errorf("%w: %q is not a host of this cluster: its hosts are %s", refusal.ErrRefused, h, strings.Join(r.hosts(), " and "))
 		} else if m.Role != pki.RoleHost {
-			return fmt.Errorf("%w: %q is no host of this cluster but a witness, and runs no guests", refusal.ErrRefused, h)
+			return fmt.Errorf("%w: %q is a witness, not a host, and runs no guests", refusal.ErrRefused, h)
 		}
 	}
 	if _, ok := r.p.Node.Guest(name); ok {
@@ -69,7 +69,7 @@ func (r *Register) checkBridges(spec pact.Spec) error {
 			continue // Spec.Validate says so
 		}
 		if err := names.Interface(r.p.Config.Bridge(n.Bridge)); err != nil {
-			errs = append(errs, fmt.Errorf("network card %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err))
+			errs = append(errs, fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -142,7 +142,7 @@ func (r *Register) CheckDelete(name string) (pact.Assignment, error) {
 	default:
 		for _, p := range a.Parties() {
 			if _, member := r.p.Node.Member(p.Host); !a.IsGone(p) && member {
-				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is lost for good, order `pollux member revoke %s` first", refusal.ErrRefused, a.Mode, p.Host, plain.Shell(p.Host))
+				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", refusal.ErrRefused, a.Mode, p.Host, plain.Shell(p.Host))
 				break
 			}
 		}
@@ -172,7 +172,7 @@ func (p *Parts) disclaimLost(ctx context.Context, a pact.Assignment, operator st
 		if _, member := p.Node.Member(party.Host); member || a.IsGone(party) {
 			continue
 		}
-		_, err := p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operators.Name(operator), Reason: party.Host + " is no member any more"})
+		_, err := p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operators.Name(operator), Reason: party.Host + " is no longer a member"})
 		if err != nil {
 			return fmt.Errorf("record that %s is lost: %w", party.Host, err)
 		}

@@ -85,7 +85,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case !isNew && (w.Guest != w.From.Guest || w.Kind == hostinfo.JobClone):
 		return p, fmt.Errorf("%w: %q", refusal.ErrExists, w.Guest)
 	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
-		return p, refuse(errors.New("a guest that exists keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
+		return p, refuse(errors.New("an existing guest keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
 	case !isNew && w.Kind != hostinfo.JobSnapshot:
 		if a, err = r.checkStopped(&p, a); err != nil {
 			return p, err
@@ -139,7 +139,7 @@ func (r *Restores) planNew(p *Plan, w Wish) error {
 	if len(hosts) == 0 && p.Found.Description != nil {
 		hosts = newHosts(p.Host, p.Found.Description.Spec.Hosts, NewRegister(r.p).hosts())
 	} else if len(hosts) > 0 && !slices.Contains(hosts, p.Host) {
-		return fmt.Errorf("the disks are on %s, which has to be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
+		return fmt.Errorf("the disks are on %s, which must be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
 	}
 	n := restores.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
 	s, err := p.Found.Spec(n, func(guest string) bool { _, exists := r.p.Node.Guest(guest); return exists })
@@ -176,7 +176,7 @@ func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]stri
 	case w.From.Snapshot != "":
 		host, err = r.holder(reports, of, w.From.Snapshot, w.Host)
 	case !of.Spec.KeepsState():
-		err = refuse(errors.New("the guest has no disk that it writes to"))
+		err = refuse(errors.New("the guest has no writable disk"))
 	case of.Runs():
 		host, err = copyOn(of, w.Host, r.p.tells)
 	}
@@ -247,7 +247,7 @@ func (r *Restores) Begin(ctx context.Context, p Plan) error {
 func (r *Restores) give(ctx context.Context, host string, o restores.Order) error {
 	o.Operator = operators.Name(o.Operator)
 	if _, err := r.desk.Give(ctx, host, o); err != nil {
-		return fmt.Errorf("give the order to %s: %w", host, err)
+		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil
 }
@@ -268,10 +268,10 @@ func running(reports map[string]peers.HostInfo, guest string) (hostinfo.DiskJob,
 func (r *Restores) CheckCancel(ctx context.Context, guest string) (hostinfo.DiskJob, error) {
 	j, busy := running(r.p.Reports.All(ctx, peers.AnswerTime), guest)
 	if !busy {
-		return j, refuse(fmt.Errorf("no host tells of a restore, clone or snapshot that is under way for %s", plain.Shell(guest)))
+		return j, refuse(fmt.Errorf("no host reports a restore, clone or snapshot in progress for %s", plain.Shell(guest)))
 	}
 	if j.Final {
-		return j, refuse(fmt.Errorf("the disks are whole, and the %s can't be cancelled any more", j.Kind))
+		return j, refuse(fmt.Errorf("the disks are complete, and the %s can no longer be cancelled", j.Kind))
 	}
 	return j, nil
 }
@@ -311,7 +311,7 @@ func (r *Restores) holder(reports map[string]peers.HostInfo, a pact.Assignment, 
 	}
 	for _, h := range hosts {
 		if _, answers := reports[h]; !answers {
-			why += fmt.Sprintf(", unless %s has it, which does not answer", h)
+			why += fmt.Sprintf(", unless %s has it, which is not responding", h)
 		}
 	}
 	return "", refuse(errors.New(why))

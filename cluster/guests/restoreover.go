@@ -69,13 +69,13 @@ func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assi
 // planOver is about a guest that gets other disks.
 func planOver(p *Plan, a pact.Assignment) error {
 	notes, err := p.Found.Fits(a.Spec)
-	lost := fmt.Sprintf("all that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
+	lost := fmt.Sprintf("everything that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
 	p.GivenUp = append([]string{lost}, notes...)
 	switch {
 	case a.Suspended.Stands() && p.Memory:
-		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too")
+		p.GivenUp = append(p.GivenUp, "its saved memory is also lost")
 	case a.Suspended.Stands():
-		p.GivenUp = append(p.GivenUp, "the memory with which it was suspended is lost, too: it will boot")
+		p.GivenUp = append(p.GivenUp, "its saved memory is also lost: it will boot")
 	}
 	if p.Memory && err == nil {
 		p.Needs, err = p.Needs+p.Found.MemoryBytes, p.Found.FitsMemory(a.Spec)

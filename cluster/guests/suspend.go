@@ -65,7 +65,7 @@ func (c *Control) CheckResume(name, host string) (pact.Assignment, error) {
 	if keepers := a.Suspended.Keepers(); !slices.Contains(keepers, host) {
 		why = fmt.Sprintf("%s does not have the guest's memory; %s does", plain.Shell(host), strings.Join(keepers, " and "))
 	} else if !c.p.tells(host) {
-		why = host + " does not answer"
+		why = host + " is not responding"
 	}
 	if why != "" {
 		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)

@@ -37,15 +37,15 @@ func (f FileSystem) Trouble() string {
 	of := fmt.Sprintf("%s (%s)", f.Path, strings.Join(f.For, ", "))
 	switch {
 	case f.IsFull():
-		return fmt.Sprintf("only %d MiB are left in %s: make room", f.FreeBytes>>20, of)
+		return fmt.Sprintf("only %d MiB are left in %s: free up disk space", f.FreeBytes>>20, of)
 	case f.Inodes > 0 && f.FreeInodes < min(fewInodes, f.Inodes/10):
-		return fmt.Sprintf("only %d inodes are left in %s, and each file needs one: remove files that nobody needs", f.FreeInodes, of)
+		return fmt.Sprintf("only %d inodes are left in %s, and each file needs one: delete unneeded files", f.FreeInodes, of)
 	case f.DaysLeft != nil && *f.DaysLeft < fullSoon.Hours()/24:
 		in := fmt.Sprintf("%.0f days", *f.DaysLeft)
 		if *f.DaysLeft < 2 {
 			in = fmt.Sprintf("%.0f hours", *f.DaysLeft*24)
 		}
-		return fmt.Sprintf("at the rate of the last days %s is full in %s, %.1f GiB are left: make room, or enlarge it", of, in, float64(f.FreeBytes)/(1<<30))
+		return fmt.Sprintf("at the recent growth rate %s will be full in %s, %.1f GiB are left: free up disk space, or enlarge it", of, in, float64(f.FreeBytes)/(1<<30))
 	}
 	return ""
 }

@@ -105,7 +105,7 @@ func (p *Place) has(o obstacle) string {
 		return p.Silent
 	case ends:
 		if p.Ends {
-			return "host " + p.Host + " is ending, and gives its guests away"
+			return "host " + p.Host + " is shutting down and evacuating its guests"
 		}
 	case maintained:
 		if p.Maintenance != nil {

@@ -16,7 +16,7 @@ func KeptOut(o pact.Out) string {
 // KeptOutWords are the two halves of it: what it is kept out for, and what to do.
 func KeptOutWords(o pact.Out) (text, remedy string) {
 	if o.Kind == pact.OutFencing {
-		return fmt.Sprintf("%s is kept out while %s fences it (%s)", o.Host, o.By, o.Reason), fmt.Sprintf("where that one is gone, `pollux member reset %s` ends it", plain.Shell(o.Host))
+		return fmt.Sprintf("%s is quarantined while %s fences it (%s)", o.Host, o.By, o.Reason), fmt.Sprintf("if that host is gone, `pollux member reset %s` ends the quarantine", plain.Shell(o.Host))
 	}
-	return fmt.Sprintf("%s is kept out: %s", o.Host, o.Reason), fmt.Sprintf("repair it, then: `pollux member reset %s`", plain.Shell(o.Host))
+	return fmt.Sprintf("%s is quarantined: %s", o.Host, o.Reason), fmt.Sprintf("repair it, then: `pollux member reset %s`", plain.Shell(o.Host))
 }

@@ -145,7 +145,7 @@ func (m MemoryStream) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-var errNoAnswer = errors.New("the daemon that writes the backup has ended: give the order again")
+var errNoAnswer = errors.New("the daemon that writes the backup has exited: run the command again")
 
 func (d *BackupDisk) answer() (note string, err error) {
 	var n uint32
@@ -158,7 +158,7 @@ func (d *BackupDisk) answer() (note string, err error) {
 		return "", fmt.Errorf("%w: %w", errNoAnswer, err)
 	}
 	if err := json.Unmarshal(b, &a); err != nil {
-		return "", fmt.Errorf("read the daemon's answer: %w", err)
+		return "", fmt.Errorf("read the daemon's response: %w", err)
 	}
 	if a.Error != "" {
 		return "", errors.New(a.Error)
@@ -204,7 +204,7 @@ func (r *BackupReader) Answer(note string, why error) error {
 		return err
 	}
 	if len(b) > streamAnswerMax {
-		return fmt.Errorf("an answer of %d bytes", len(b))
+		return fmt.Errorf("a response of %d bytes", len(b))
 	}
 	_, err = r.conn.Write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(b))), b...))
 	return err

@@ -34,12 +34,12 @@ func (c Comparison) Ended(outcome, reason string) Comparison {
 
 // Words say how the comparison is, for people.
 func (c Comparison) Words() string {
-	same := fmt.Sprintf("guest and fork answered the same for %.3f s (answers: %d, bytes: %d, new connections: %d)", c.Seconds, c.Answers, c.Bytes, c.Connections)
+	same := fmt.Sprintf("the responses of guest and fork matched for %.3f s (responses: %d, bytes: %d, new connections: %d)", c.Seconds, c.Answers, c.Bytes, c.Connections)
 	switch {
 	case c.Outcome == Different:
 		return same + ", then they differed at " + c.Reason
 	case c.Outcome == Incomplete && c.Bytes == 0:
-		return "no answers were compared: " + c.Reason
+		return "no responses were compared: " + c.Reason
 	case c.Outcome == Incomplete:
 		return same + ", then the comparison ended without a difference: " + c.Reason
 	}

@@ -45,10 +45,10 @@ func (f DiskFault) Check(size int64) error {
 			return fmt.Errorf("%d bytes at %d: the disk has %d", f.Bytes, f.Offset, size)
 		}
 	default:
-		return fmt.Errorf("a disk fails as %q, %q, %q or %q, not as %q", DiskUnreadable, DiskUnwritable, DiskFull, DiskHangs, f.Kind)
+		return fmt.Errorf("a disk fault must be %q, %q, %q or %q, not %q", DiskUnreadable, DiskUnwritable, DiskFull, DiskHangs, f.Kind)
 	}
 	if !(f.Seconds > 0 && f.Seconds <= MaxDiskFault.Seconds()) {
-		return fmt.Errorf("a disk fails for up to %v, not for %v s", MaxDiskFault, f.Seconds)
+		return fmt.Errorf("a disk fault lasts up to %v, not %v s", MaxDiskFault, f.Seconds)
 	}
 	return nil
 }

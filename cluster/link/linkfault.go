@@ -34,11 +34,11 @@ func (f LinkFault) Hits(link int) bool { return f.Link == AllLinks || f.Link == 
 func (f LinkFault) Check(links int) error {
 	switch {
 	case f.Kind != LinkCut:
-		return fmt.Errorf("a link fails as %q, not as %q", LinkCut, f.Kind)
+		return fmt.Errorf("a link fault must be %q, not %q", LinkCut, f.Kind)
 	case f.Link < AllLinks || f.Link >= links:
-		return fmt.Errorf("link %d: there are %d, from 0 on", f.Link, links)
+		return fmt.Errorf("link %d not found: there are %d, numbered from 0", f.Link, links)
 	case !(f.Seconds > 0 && f.Seconds <= MaxLinkFault.Seconds()):
-		return fmt.Errorf("a link fails for up to %v, not for %v s", MaxLinkFault, f.Seconds)
+		return fmt.Errorf("a link fault lasts up to %v, not %v s", MaxLinkFault, f.Seconds)
 	}
 	return nil
 }

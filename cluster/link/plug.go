@@ -25,7 +25,7 @@ type Plugging struct {
 func (p *Plugging) Words() []string {
 	all := slices.Clone(p.Stuck)
 	for _, device := range p.Held {
-		all = append(all, "the guest was asked to let go of "+device+", and has not yet")
+		all = append(all, "the guest has not yet released "+device)
 	}
 	return all
 }

@@ -31,7 +31,7 @@ func (f ProcessFault) Check() error {
 	switch f.Kind {
 	case ProcessKilled:
 		if f.Seconds != 0 {
-			return fmt.Errorf("a process that is killed does not come back: only one that hangs (%q) has a time", ProcessHangs)
+			return fmt.Errorf("a killed process does not come back: only a hang (%q) has a duration", ProcessHangs)
 		}
 		return nil
 	case ProcessHangs:
@@ -40,5 +40,5 @@ func (f ProcessFault) Check() error {
 		}
 		return nil
 	}
-	return fmt.Errorf("a process fails as %q or %q, not as %q", ProcessKilled, ProcessHangs, f.Kind)
+	return fmt.Errorf("a process fault must be %q or %q, not %q", ProcessKilled, ProcessHangs, f.Kind)
 }

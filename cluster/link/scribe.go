@@ -21,7 +21,7 @@ const ScribeCommand = "dataplane-events"
 func StartScribe(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make the socket for events: %w", err)
+		return nil, nil, fmt.Errorf("create the event socket: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "events"), os.NewFile(uintptr(fds[1]), "events")
 	defer theirs.Close()

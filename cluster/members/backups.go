@@ -37,7 +37,7 @@ func (m *Members) PlanWarnings(ctx context.Context, a pact.Assignment, hosts []s
 	}
 	a.Spec.Hosts = hosts
 	if err := m.p.Backups.CheckPlan(ctx, &a, plan.Plan); err != nil && ctx.Err() == nil {
-		return []string{fmt.Sprintf("planned backups of guest %s may fail: %s", a.Guest, reason(err))}
+		return []string{fmt.Sprintf("scheduled backups of guest %s may fail: %s", a.Guest, reason(err))}
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (m *Members) isHost(name string) error {
 	case !ok:
 		return refusal.NoMember(name)
 	case is.Role != pki.RoleHost:
-		return fmt.Errorf("%w: %s is a witness and runs no guests: it may be switched off as long as the status has a majority without it", refusal.ErrRefused, name)
+		return fmt.Errorf("%w: %s is a witness and runs no guests: it may be switched off as long as the cluster has quorum without it", refusal.ErrRefused, name)
 	}
 	return nil
 }
@@ -96,9 +96,9 @@ func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string)
 	case votes.Without(name).Decide():
 		return nil
 	case len(silent) > 0:
-		return fmt.Errorf("%w: while %s is off there is no majority, because %s does not answer or is in maintenance: bring that back first", refusal.ErrRefused, name, strings.Join(silent, ", "))
+		return fmt.Errorf("%w: while %s is off there is no quorum, because %s is not responding or is in maintenance: bring that back first", refusal.ErrRefused, name, strings.Join(silent, ", "))
 	}
-	return fmt.Errorf("%w: while %s is off there is no majority: let a witness join first (`pollux token NAME --role witness`)", refusal.ErrRefused, name)
+	return fmt.Errorf("%w: while %s is off there is no quorum: add a witness first (`pollux token NAME --role witness`)", refusal.ErrRefused, name)
 }
 
 // Maintain has the guests leave a host, and keeps them away until EndMaintenance. It does not wait for them. Ordered again, it changes the note,

@@ -84,17 +84,18 @@ func (m *Members) CheckRemove(ctx context.Context, name string) error {
 	all := m.p.Node.Guests()
 	for _, a := range all {
 		if a.Runs() && (a.Primary.Host == name && !a.IsGone(a.Primary) || a.Replica.Host == name && !a.IsGone(a.Replica)) {
-			return fmt.Errorf("%w: %s holds a copy of guest %s (%s): %s. If the machine is lost for good, order `pollux member revoke %s`", refusal.ErrRefused, name, a.Guest, a.Mode, wayOff(a, name), plain.Shell(name))
+			return fmt.Errorf("%w: %s holds a copy of guest %s (%s): %s. If the machine is permanently lost, run `pollux member revoke %s`", refusal.ErrRefused, name, a.Guest, a.Mode, wayOff(a, name), plain.Shell(name))
 		}
 	}
 	for _, a := range all {
 		if why, out := m.onlyThere(ctx, a, name); why != "" {
-			return fmt.Errorf("%w: guest %s: %s. %s. If %s is lost for good, order `pollux member revoke %s`", refusal.ErrRefused, a.Guest, why, out, name, plain.Shell(name))
+			return fmt.Errorf("%w: guest %s: %s. %s. If %s is permanently lost, run `pollux member revoke %s`", refusal.ErrRefused, a.Guest, why, out, name, plain.Shell(name))
 		}
 	}
 	hosts := m.p.Reports.All(ctx, peers.AnswerTime)
 	if onlyKey(hosts, name) {
-		return fmt.Errorf("%w: %s has the CA's key, and nobody has confirmed a copy: without it no machine can join any more; keep one (`pollux cert confirm` says how), or, if the machine is lost for good, order `pollux member revoke %s`",
+		return fmt.Errorf("%w: %s has the CA's key, and no copy is confirmed: without it no member can join; "+
+			"save a copy (see `pollux cert confirm`), or, if the machine is permanently lost, run `pollux member revoke %s`",
 			refusal.ErrRefused, name, plain.Shell(name))
 	}
 	return m.keepsMajority(hosts, name)
@@ -106,10 +107,10 @@ func wayOff(a pact.Assignment, host string) string {
 	if len(others) == 0 {
 		return fmt.Sprintf("give it another host first (`pollux guest hosts %s %s,NEW`)", plain.Shell(a.Guest), plain.Shell(host))
 	}
-	leave := fmt.Sprintf("take the host from it (`pollux guest hosts %s %s`), or put another host in its place for all guests (`pollux member replace %s NEW`)",
+	leave := fmt.Sprintf("remove the host from it (`pollux guest hosts %s %s`), or replace the host for all guests (`pollux member replace %s NEW`)",
 		plain.Shell(a.Guest), plain.Shell(strings.Join(others, ",")), plain.Shell(host))
 	if a.Primary.Host == host {
-		leave = fmt.Sprintf("have it change hosts (`pollux guest switchover %s`), then ", plain.Shell(a.Guest)) + leave
+		leave = fmt.Sprintf("switch it over (`pollux guest switchover %s`), then ", plain.Shell(a.Guest)) + leave
 	}
 	return leave
 }
@@ -129,7 +130,7 @@ func (m *Members) onlyThere(ctx context.Context, a pact.Assignment, host string)
 		return why, m.p.Hosting.WayOut(a, leaves)
 	}
 	if only := m.p.Hosting.OnlyImage(ctx, a, leaves); only != "" {
-		return "it was never started, and the image that it is to start from may lie on " + only + " alone", "Copy that to another of its hosts, or delete the guest"
+		return "it was never started, and its initial image may exist only on " + only, "Copy that to another of its hosts, or delete the guest"
 	}
 	if why == "" && a.CurrentDisk.Host == host && !a.Runs() {
 		why = "it starts on " + host
@@ -162,11 +163,11 @@ func (m *Members) keepsMajority(hosts map[string]peers.HostInfo, name string) er
 	voters, silent := votersWithout(m.p.Node.Status().Voters, hosts, name)
 	switch {
 	case voters == 0 && len(m.p.Node.Members()) > 1:
-		return fmt.Errorf("%w: %s alone votes, and the others can't go on without it: let one more machine join first, and all three vote", refusal.ErrRefused, name)
+		return fmt.Errorf("%w: %s is the only voter, and the others can't continue without it: add one more member first, so that all three vote", refusal.ErrRefused, name)
 	case voters == 0 || voters-len(silent) > voters/2:
 		return nil
 	}
-	return fmt.Errorf("%w: without %s there is no majority: %s, which would have to vote then, does not answer. Switch it on, or, if it is lost for good, order `pollux member remove %s` first",
+	return fmt.Errorf("%w: without %s there is no quorum: %s, whose vote would be needed, is not responding. Switch it on, or, if it is permanently lost, run `pollux member remove %s` first",
 		refusal.ErrRefused, name, strings.Join(silent, ", "), plain.Shell(silent[0]))
 }
 
@@ -198,7 +199,7 @@ func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string
 		return nil, refusal.NoMember(name)
 	}
 	if name == m.p.Host {
-		return nil, fmt.Errorf("%w: ask another member to revoke this one", refusal.ErrRefused)
+		return nil, fmt.Errorf("%w: run the command on another member to revoke this one", refusal.ErrRefused)
 	}
 	for _, a := range m.p.Node.Guests() {
 		if a.Mode == pact.Protected && len(a.Gone) == 0 {
@@ -257,7 +258,7 @@ func (m *Members) CheckReadmit(name string) ([]pact.Out, error) {
 	if _, ok := m.p.Node.Member(name); !ok {
 		return nil, refusal.NoMember(name)
 	}
-	return nil, fmt.Errorf("%w: %s is not kept out", refusal.ErrRefused, name)
+	return nil, fmt.Errorf("%w: %s is not quarantined", refusal.ErrRefused, name)
 }
 
 // Readmit lets a host in again, whatever it is kept out for.

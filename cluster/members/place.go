@@ -66,11 +66,11 @@ func (m *Members) free(ctx context.Context, name string) error {
 			return nil
 		}
 		if !throttle.Sleep(ctx, placeAgain) {
-			how = "is seen alive by others"
+			how = "is reachable from other members"
 			break
 		}
 	}
-	return fmt.Errorf("%w: %s is a member and %s; another machine would take its place. Take it out first: `pollux member remove %s`, or `pollux member replace %s NEW` for one with a name of its own",
+	return fmt.Errorf("%w: %s is a member and %s; another machine would replace it. Remove it first: `pollux member remove %s`, or `pollux member replace %s NEW` for a host with another name",
 		refusal.ErrRefused, name, how, plain.Shell(name), plain.Shell(name))
 }
 

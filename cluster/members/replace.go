@@ -64,14 +64,14 @@ func planMove(a pact.Assignment, old, by string, alive bool) Move {
 	switch {
 	case runs && a.Primary.Host == old && a.Mode == pact.Protected && !a.IsGone(a.Replica):
 		m.switchover = true
-		m.Step = fmt.Sprintf("is switched over to %s, and mirrored to %s from then on", a.Replica.Host, by)
+		m.Step = fmt.Sprintf("is switched over to %s, and then replicated to %s", a.Replica.Host, by)
 		if a.Replica.Host == by {
 			m.Step = "is switched over to " + by
 		}
 	case hasLeft(a, old):
-		m.Step = "gets its copy on " + by
+		m.Step = "gets a replica on " + by
 		if a.Mode == pact.Protected && a.Replica.Host != old {
-			m.Step = fmt.Sprintf("has %s in place of %s from now on", by, old)
+			m.Step = fmt.Sprintf("now has %s instead of %s", by, old)
 		}
 	default:
 		// The old host has the only copy. It has to stay until the new one is filled.
@@ -83,19 +83,19 @@ func planMove(a pact.Assignment, old, by string, alive bool) Move {
 		}
 		switch {
 		case runs:
-			m.Step = "is mirrored to " + by
-			m.Problem += ": once it is protected, give this order again"
+			m.Step = "is replicated to " + by
+			m.Problem += ": once it is protected, run this command again"
 		case alive:
-			m.Step = "may be mirrored to " + by
-			m.Problem += fmt.Sprintf(": start it (`pollux guest start %s`), and once it is protected, give this order again", plain.Shell(a.Guest))
+			m.Step = "may be replicated to " + by
+			m.Problem += fmt.Sprintf(": start it (`pollux guest start %s`), and once it is protected, run this command again", plain.Shell(a.Guest))
 		default:
-			m.Step = "stays as it is"
-			m.Problem += fmt.Sprintf(", which does not answer: switch it on, or accept the loss (`pollux guest start %s --host HOST --host-off %s --accept-loss …`), and give this order again", plain.Shell(a.Guest), plain.Shell(old))
+			m.Step = "is unchanged"
+			m.Problem += fmt.Sprintf(", which is not responding: switch it on, or accept the loss (`pollux guest start %s --host HOST --host-off %s --accept-loss …`), and run this command again", plain.Shell(a.Guest), plain.Shell(old))
 		}
 	}
 	m.unprotects = m.Done && alive && a.Mode == pact.Protected && (a.Primary.Host == old || a.Replica.Host == old) && len(m.Hosts) > 1
 	if m.Done && len(m.Hosts) == 1 {
-		m.Step += ", and is without protection"
+		m.Step += ", and is unprotected"
 	}
 	return m
 }
@@ -108,9 +108,9 @@ func (m *Members) CheckReplace(ctx context.Context, old, by string) ([]Move, err
 	case !ok:
 		return nil, refusal.NoMember(by)
 	case old == by || next.Role != pki.RoleHost || member && is.Role != pki.RoleHost:
-		return nil, fmt.Errorf("%w: a host is replaced by another host; in place of a witness let another one join, and remove the old one", refusal.ErrRefused)
+		return nil, fmt.Errorf("%w: only a host can replace a host; to replace a witness, add a new one and remove the old one", refusal.ErrRefused)
 	case by != m.p.Host && m.p.Gossip.State(by) != gossip.Alive:
-		return nil, fmt.Errorf("%w: %s does not answer: switch it on, and start its daemon", refusal.ErrUnreachable, by)
+		return nil, fmt.Errorf("%w: %s is not responding: switch it on, and start its daemon", refusal.ErrUnreachable, by)
 	}
 	moves, instead := []Move{}, m.p.Pool.Instead(ctx, old, by)
 	alive := old == m.p.Host || m.p.Gossip.State(old) == gossip.Alive
@@ -167,7 +167,7 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 	case ctx.Err() != nil:
 		return moves, context.Cause(ctx).Error(), nil
 	case old == m.p.Host:
-		return moves, fmt.Sprintf("a member does not take itself out: order `pollux member remove %s` on another one", plain.Shell(old)), nil
+		return moves, fmt.Sprintf("a member can't remove itself: run `pollux member remove %s` on another one", plain.Shell(old)), nil
 	}
 	if err := m.Remove(ctx, old, operator); err != nil {
 		left = err.Error()
@@ -185,7 +185,7 @@ func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string)
 			why = uncopied(last)
 		}
 		if move.unprotects && why != "" {
-			move.Done, move.Problem = false, fmt.Sprintf("guest %s has to have its new copy first: %s. Then give this order again", last, why)
+			move.Done, move.Problem = false, fmt.Sprintf("guest %s needs its new replica first: %s. Then run this command again", last, why)
 		} else if err := carryOut(*move); err != nil {
 			move.Done, move.Problem = false, err.Error()
 		} else if move.unprotects {

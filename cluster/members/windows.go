@@ -37,7 +37,7 @@ func (m *Members) CheckWindow(ctx context.Context, name string, w maintenancepla
 			refusal.ErrRefused, name, plain.Shell(name))
 	}
 	if _, err := m.CheckMaintenance(ctx, name); err != nil {
-		warnings = append(warnings, "it could not begin now: "+reason(err))
+		warnings = append(warnings, "it could not start now: "+reason(err))
 	}
 	for _, d := range m.p.Node.Documents(maintenanceplan.WindowKind) {
 		if other := maintenanceplan.WindowOf(d); other != nil && d.Name != name && other.Overlaps(&w) {
@@ -71,7 +71,7 @@ func (m *Members) PlanWindow(ctx context.Context, name string, w maintenanceplan
 // CheckEndAt says why the maintenance that a host is about to get can't have an end.
 func (m *Members) CheckEndAt(name string) error {
 	if w := maintenanceplan.WindowOf(m.p.Node.Document(maintenanceplan.WindowKind, name)); w != nil && time.Now().Before(w.From) {
-		return fmt.Errorf("%w: a host has one window at a time, and that of %s is planned %s; `pollux host maintenance cancel %s` calls it off",
+		return fmt.Errorf("%w: a host has one window at a time, and that of %s is planned %s; `pollux host maintenance cancel %s` cancels it",
 			refusal.ErrRefused, name, w.Span(), plain.Shell(name))
 	}
 	return m.keepsTimes(name)
@@ -93,7 +93,7 @@ func (m *Members) CheckCallOff(name string) (*maintenanceplan.Window, error) {
 	case w == nil:
 		return nil, fmt.Errorf("%w: no maintenance of %s is planned", refusal.ErrRefused, name)
 	case is && work.Timed:
-		return nil, fmt.Errorf("%w: the maintenance of %s has begun, and somebody may be at work there; `pollux host maintenance off %s` ends it",
+		return nil, fmt.Errorf("%w: the maintenance of %s has started, and work may be in progress; `pollux host maintenance off %s` ends it",
 			refusal.ErrRefused, name, plain.Shell(name))
 	}
 	return w, nil
@@ -164,7 +164,7 @@ func (m *Members) keepWindow(ctx context.Context, name string) error {
 		if err := m.p.Node.Post(ctx, planned, w, ""); err != nil {
 			return err
 		}
-		m.p.Operators.NotAsPlanned(w.By, begins, map[string]any{"name": name}, operators.Failed, "its window is over: "+w.Trouble(time.Now()))
+		m.p.Operators.NotAsPlanned(w.By, begins, map[string]any{"name": name}, operators.Failed, "its window has ended: "+w.Trouble(time.Now()))
 	case maintenanceplan.Forget:
 		return m.p.Node.Post(ctx, planned, nil, "")
 	case maintenanceplan.Wait:

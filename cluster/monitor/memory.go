@@ -49,11 +49,11 @@ func (l *Monitor) Report(ctx context.Context, e edac.Errors, operator string) er
 func (l *Monitor) CheckReport(e edac.Errors) error {
 	switch {
 	case !moduleSyntax.MatchString(e.Module) || e.Corrected+e.Uncorrected == 0:
-		return fmt.Errorf("%w: name the memory module in 1 to 200 printable characters, and how many errors it has had", refusal.ErrRefused)
+		return fmt.Errorf("%w: specify the memory module (1 to 200 printable characters) and its error count", refusal.ErrRefused)
 	case l.p.Role != pki.RoleHost:
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, refusal.ErrNoGuests)
 	case l.p.Config.Predict.Off:
-		return fmt.Errorf("%w: %s counts no memory errors (predict.off in its configuration)", refusal.ErrRefused, l.p.Config.Name)
+		return fmt.Errorf("%w: %s does not count memory errors (predict.off in its configuration)", refusal.ErrRefused, l.p.Config.Name)
 	}
 	return nil
 }

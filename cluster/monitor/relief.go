@@ -53,7 +53,7 @@ func (r *Relief) Run(ctx context.Context) {
 		guests := movable(r.Node.Guests(), r.Host)
 		for _, m := range decided.Plan(fencing.Boot(), guests, here, r.conditions(ctx, guests)) {
 			if err := r.move(ctx, m); err != nil {
-				r.Log.Error("a guest that would be better off with its replica stays", zap.String("guest", m.Guest.Guest), zap.Error(err))
+				r.Log.Error("can't evacuate a guest to its replica's host", zap.String("guest", m.Guest.Guest), zap.Error(err))
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func (r *Relief) conditions(ctx context.Context, guests []pact.Assignment) map[s
 
 func (r *Relief) move(ctx context.Context, m diagnosis.Move) error {
 	a := m.Guest
-	r.Log.Warn("a guest is switched over because it is better off there", zap.String("guest", a.Guest), zap.String("to", a.Replica.Host), zap.String("reason", m.Why))
+	r.Log.Warn("evacuating a guest to its replica's host", zap.String("guest", a.Guest), zap.String("to", a.Replica.Host), zap.String("reason", m.Why))
 	kind, detail := audit.Fault, map[string]any{"what": "the guest is better off on its replica's host", "to": a.Replica.Host, "reason": m.Why}
 	if work, is := r.Quarantine.Maintenance(r.Host); is && m.Why == work.Text() {
 		kind = audit.RoleChange // nothing is broken

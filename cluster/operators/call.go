@@ -50,7 +50,7 @@ func (c Call[T]) Receive(s *Signatures, from pki.Peer, body []byte) (request T, 
 		Signed   *access.Signed `json:"signed"`
 	}
 	if err := cmp.Or(json.Unmarshal(body, &request), json.Unmarshal(body, &envelope)); err != nil {
-		return request, g, fmt.Errorf("%w: an order that can't be read: %w", refusal.ErrRefused, err)
+		return request, g, fmt.Errorf("%w: invalid request: %w", refusal.ErrRefused, err)
 	}
 	if c.Roles == nil {
 		c.Roles = func(T) []access.Role { return []access.Role{access.Operator, access.Administrator} }

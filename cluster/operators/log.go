@@ -64,7 +64,7 @@ func (l *Log) RecordAnyway(ctx context.Context, operator, guest, what string, de
 	ctx, cancel := context.WithTimeout(ctx, recordTime)
 	defer cancel()
 	if err := l.events.Append(ctx, e); err != nil {
-		l.log.Error("an order is carried out, and can't be recorded yet", zap.String("guest", guest), zap.String("what", what), zap.Error(err))
+		l.log.Error("an operation is running, but can't be recorded yet", zap.String("guest", guest), zap.String("what", what), zap.Error(err))
 		l.records.Add(e)
 	}
 }

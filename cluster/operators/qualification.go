@@ -34,11 +34,11 @@ func (q Qualification) event(operator string) (audit.Event, error) {
 		return audit.Event{}, fmt.Errorf("%w: the report's digest must be a SHA-256 in hexadecimal digits", refusal.ErrRefused)
 	}
 	if len(q.Machines) > qualifiedMachines {
-		return audit.Event{}, fmt.Errorf("%w: a qualification is of at most %d machines", refusal.ErrRefused, qualifiedMachines)
+		return audit.Event{}, fmt.Errorf("%w: a qualification covers at most %d machines", refusal.ErrRefused, qualifiedMachines)
 	}
 	for _, text := range append([]string{q.Verdict, q.Summary, q.Version, q.File}, q.Machines...) {
 		if len(text) > qualifiedText || plain.Text(text) != text {
-			return audit.Event{}, fmt.Errorf("%w: texts of a qualification have at most %d bytes, one line each, and nothing that can't be seen", refusal.ErrRefused, qualifiedText)
+			return audit.Event{}, fmt.Errorf("%w: each text of a qualification must be one line of at most %d printable bytes", refusal.ErrRefused, qualifiedText)
 		}
 	}
 	detail := map[string]any{"verdict": q.Verdict, "summary": q.Summary, "machines": q.Machines, "version": q.Version, "sha256": q.SHA256}

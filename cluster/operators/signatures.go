@@ -65,11 +65,11 @@ func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *a
 	}
 	if err != nil {
 		// The user may be new, and not known here yet; then it is the member's word.
-		s.log.Warn("an order that its user has not signed", zap.String("member", from.Name), zap.String("user", signature.User), zap.Error(err))
+		s.log.Warn("a request lacks its user's signature", zap.String("member", from.Name), zap.String("user", signature.User), zap.Error(err))
 		return g, nil
 	}
 	if may := roles(signed); !slices.Contains(may, u.Role) {
-		err := fmt.Errorf("%w: the role of %s is %s; this is for: %v", refusal.ErrRefused, u.Name, u.Role, may)
+		err := fmt.Errorf("%w: the role of %s is %s; this requires: %v", refusal.ErrRefused, u.Name, u.Role, may)
 		s.records.TurnedAway(access.UserPrefix+u.Name, map[string]any{"from": from.Name, "what": call, "reason": err.Error()})
 		return g, err
 	}

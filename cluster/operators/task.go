@@ -163,11 +163,11 @@ func (l *Log) Stop(ctx context.Context, id, by string) error {
 	for t := range l.eachTask {
 		if t.report.ID == id && t.cancel != nil {
 			t.stoppedBy, t.report.StopOrder = by, origin.Of(ctx).Order
-			t.cancel(fmt.Errorf("%s has stopped the order", by))
+			t.cancel(fmt.Errorf("%s cancelled the operation", by))
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s is not busy with that order any more", refusal.ErrRefused, l.member)
+	return fmt.Errorf("%w: %s is no longer running that operation", refusal.ErrRefused, l.member)
 }
 
 // Stopping notes who is about to cancel a guest's tasks with a command of their own, such as `backup stop`.

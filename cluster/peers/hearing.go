@@ -287,7 +287,7 @@ func (h *hearing) silent(since time.Time) map[string]link.Moment {
 // "protected" where that is its replica's host.
 func hindrances(a pact.Assignment, host HostInfo) (all []health.Reason) {
 	if host.Ending {
-		all = append(all, health.Reason{Code: health.HostEnds, Host: host.Name, Text: host.Name + " shuts down", Remedy: "switch it on again"})
+		all = append(all, health.Reason{Code: health.HostEnds, Host: host.Name, Text: host.Name + " is shutting down", Remedy: "switch it on again"})
 	}
 	return append(all, host.CutOff(a)...)
 }
@@ -298,14 +298,14 @@ func (host HostInfo) CutOff(a pact.Assignment) (all []health.Reason) {
 		if i := host.Networks[n.Bridge]; i.State == fencing.Lost {
 			all = append(all, health.Reason{
 				Code: health.NetworkLost, Host: host.Name, Text: fmt.Sprintf("%s has lost the guest's network %s (%s: %s)", host.Name, n.Bridge, i.Bridge, i.Reason),
-				Remedy: "repair cable, card or switch",
+				Remedy: "repair the cable, NIC or switch",
 			})
 		}
 	}
 	for _, c := range host.Cards[a.Guest] {
 		if c.Reason != "" {
 			all = append(all, health.Reason{
-				Code: health.CardSilent, Host: host.Name, Text: fmt.Sprintf("on %s the guest would reach nobody by its network %s: %s", host.Name, c.Network, c.Reason),
+				Code: health.CardSilent, Host: host.Name, Text: fmt.Sprintf("on %s the guest would have no connection to its network %s: %s", host.Name, c.Network, c.Reason),
 			})
 		}
 	}

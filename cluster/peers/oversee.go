@@ -63,7 +63,7 @@ type hearsay struct {
 func (r *Reports) AnswerHearsay(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var member string
 	if err := json.Unmarshal(body, &member); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	w := r.heard.whole(member)
 	if w.asked.IsZero() {

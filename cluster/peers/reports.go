@@ -205,6 +205,6 @@ func (r *Reports) learnCopy(c *Certificate) {
 		return
 	}
 	if err := r.Identity.LearnCopy(*c.Copy); err != nil {
-		r.Log.Warn("remember that there is a copy of the CA's key", zap.Error(err))
+		r.Log.Warn("record that the CA's key has a backup", zap.Error(err))
 	}
 }

@@ -47,7 +47,7 @@ func (t *Teller) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, erro
 	var q Question
 	// A text in its place only fills the packets with which a way is tested (package pathmtu).
 	if err := json.Unmarshal(body, &q); err != nil && !bytes.HasPrefix(body, []byte(`"`)) {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	switch {
 	case q.Wait > 0:

@@ -76,18 +76,18 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 		change func(*HostInfo)
 		news   bool
 	}{
-		"figures move":            {func(*HostInfo) {}, false},
-		"another guest's ends":    {func(h *HostInfo) { h.Processes = h.Processes[:1] }, false},
-		"another guest has notes": {func(h *HostInfo) { h.Notes["other"] = "no room" }, false},
-		"its process ends":        {func(h *HostInfo) { h.Processes = h.Processes[1:] }, true},
-		"it listens elsewhere":    {func(h *HostInfo) { h.Processes[0].Address = "here" }, true},
-		"it has no room":          {func(h *HostInfo) { h.Processes[0].Status.NoRoom = "full" }, true},
-		"it knows something":      {func(h *HostInfo) { h.Processes[0].Status.Facts = []link.Fact{{Kind: link.FactMedium}} }, true},
-		"there is a note":         {func(h *HostInfo) { h.Notes["g"] = "no bridge" }, true},
-		"it was stopped by force": {func(h *HostInfo) { h.Forced = map[string]string{"g": "deaf"} }, true},
-		"its card is silent":      {func(h *HostInfo) { h.Cards = map[string][]diagnosis.Card{"g": {{Reason: "off"}}} }, true},
-		"a network is lost":       {func(h *HostInfo) { h.Networks = map[string]diagnosis.Network{"lan": {State: fencing.Lost}} }, true},
-		"the host shuts down":     {func(h *HostInfo) { h.Ending = true }, true},
+		"figures move":                 {func(*HostInfo) {}, false},
+		"another guest's ends":         {func(h *HostInfo) { h.Processes = h.Processes[:1] }, false},
+		"another guest has notes":      {func(h *HostInfo) { h.Notes["other"] = "no room" }, false},
+		"its process ends":             {func(h *HostInfo) { h.Processes = h.Processes[1:] }, true},
+		"it listens elsewhere":         {func(h *HostInfo) { h.Processes[0].Address = "here" }, true},
+		"it has no room":               {func(h *HostInfo) { h.Processes[0].Status.NoRoom = "full" }, true},
+		"it knows something":           {func(h *HostInfo) { h.Processes[0].Status.Facts = []link.Fact{{Kind: link.FactMedium}} }, true},
+		"there is a note":              {func(h *HostInfo) { h.Notes["g"] = "no bridge" }, true},
+		"it was forced off on request": {func(h *HostInfo) { h.Forced = map[string]string{"g": "deaf"} }, true},
+		"its card is silent":           {func(h *HostInfo) { h.Cards = map[string][]diagnosis.Card{"g": {{Reason: "off"}}} }, true},
+		"a network is lost":            {func(h *HostInfo) { h.Networks = map[string]diagnosis.Network{"lan": {State: fencing.Lost}} }, true},
+		"the host shuts down":          {func(h *HostInfo) { h.Ending = true }, true},
 	} {
 		for wait, within := range map[time.Duration]time.Duration{waitCalm: waitCalm / 2, waitUrgent: lookSoon} {
 			synctest.Test(t, func(t *testing.T) {

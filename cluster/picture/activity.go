@@ -35,7 +35,7 @@ func (p *Picture) Activity() *activity.Facts {
 			if !j.Done && j.Kind != hostinfo.JobBackup {
 				t := w.add(activity.Disks, j.Kind, j.Guest, m.Name, j.ID)
 				if t.Detail, t.Percent = j.Step, activity.Share(j.Bytes, j.OfBytes); j.Final {
-					t.Unstoppable = "its disks are whole, and take their place"
+					t.Unstoppable = "its disks are complete and are being moved into place"
 				}
 				copied[[2]string{j.Guest, m.Name}], copied[[2]string{j.Of, m.Name}] = true, true
 			}
@@ -57,7 +57,7 @@ func (p *Picture) Activity() *activity.Facts {
 	for _, m := range p.Maintenance {
 		if n := running[m.Name]; n > 0 {
 			t := w.add(activity.Maintenance, "maintenance of a host begins", "", m.Name, m.SinceUnix)
-			t.By, t.Began, t.Detail = m.By, time.Unix(m.SinceUnix, 0), fmt.Sprintf("guests that still run there: %d", n)
+			t.By, t.Began, t.Detail = m.By, time.Unix(m.SinceUnix, 0), fmt.Sprintf("guests still running there: %d", n)
 		}
 	}
 	return f
@@ -83,7 +83,7 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 		add(activity.Failover, "takeover").Text = "decide which host runs " + g.Guest
 	case health.Syncing:
 		t := add(activity.Copy, "protect")
-		t.Host, t.Detail = g.Primary.Host, "its copy is being filled"
+		t.Host, t.Detail = g.Primary.Host, "its replica is synchronizing"
 		if f := g.filling(now); f != nil {
 			t.Percent = activity.Share(int64(f.Done), int64(f.Total))
 		}
@@ -108,7 +108,7 @@ func (w *work) addJobs(g *Guest, copied map[[2]string]bool) {
 		b := g.Backups.Running
 		t := w.add(activity.PlannedBackup, "backup", g.Guest, b.Host, g.Backups.Next.Unix())
 		if t.Percent = activity.Share(b.Bytes, b.Of); b.Checking {
-			t.Detail, t.Percent = "copied, and being read back", nil
+			t.Detail, t.Percent = "copied, verifying", nil
 		}
 		copied[[2]string{g.Guest, b.Host}] = true
 	} else if i := slices.IndexFunc(g.DiskJobs, func(j hostinfo.DiskJob) bool { return j.Kind == hostinfo.JobBackup && !j.Done }); i >= 0 {

@@ -54,7 +54,7 @@ var (
 	ErrNoIssuer = errors.New("the CA's key is not on this machine")
 )
 
-var errNoKey = fmt.Errorf("%w: ask the host that founded the cluster, or copy its %s here", ErrNoIssuer, CAKeyFile)
+var errNoKey = fmt.Errorf("%w: use the host that created the cluster, or copy its %s here", ErrNoIssuer, CAKeyFile)
 
 // CA signs certificates.
 type CA struct {
@@ -88,7 +88,7 @@ var begun = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 func newCA(clusterID string) (*CA, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the CA's key: %w", err)
+		return nil, fmt.Errorf("create the CA's key: %w", err)
 	}
 	t := &x509.Certificate{
 		SerialNumber:          serial(),
@@ -102,11 +102,11 @@ func newCA(clusterID string) (*CA, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make the CA's certificate: %w", err)
+		return nil, fmt.Errorf("create the CA's certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read back the CA's certificate: %w", err)
+		return nil, fmt.Errorf("parse the CA's certificate: %w", err)
 	}
 	return &CA{cert: cert, key: key}, nil
 }
@@ -160,7 +160,7 @@ func serial() *big.Int {
 func newKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a key: %w", err)
+		return nil, fmt.Errorf("create a key: %w", err)
 	}
 	return key, nil
 }

@@ -39,9 +39,9 @@ func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate
 	leaf := certs[0]
 	switch {
 	case now.Before(leaf.NotBefore):
-		return nil, fmt.Errorf("%s is good only from %s on, by this machine's clock", f.Chain, leaf.NotBefore.UTC().Format(time.DateTime))
+		return nil, fmt.Errorf("%s is not valid before %s, by this machine's clock", f.Chain, leaf.NotBefore.UTC().Format(time.DateTime))
 	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("%s has ended on %s: renew it", f.Chain, leaf.NotAfter.UTC().Format(time.DateOnly))
+		return nil, fmt.Errorf("%s expired on %s: renew it", f.Chain, leaf.NotAfter.UTC().Format(time.DateOnly))
 	case len(leaf.ExtKeyUsage) > 0 && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return nil, fmt.Errorf("%s is not for servers: have one issued for server authentication", f.Chain)
 	}
@@ -97,7 +97,7 @@ func parseSiteKey(path string, b []byte) (crypto.Signer, error) {
 			continue
 		}
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return nil, fmt.Errorf("%s is protected by a passphrase, which nobody types when the daemon starts: `openssl pkey -in %s -out key.pem` makes a key without one", path, plain.Shell(path))
+			return nil, fmt.Errorf("%s is protected by a passphrase, which the daemon can't prompt for: `openssl pkey -in %s -out key.pem` removes it", path, plain.Shell(path))
 		}
 		key, err := parseAnyKey(block.Bytes)
 		if err != nil {
@@ -130,19 +130,19 @@ func parseAnyKey(der []byte) (crypto.Signer, error) {
 			return key, nil
 		}
 	}
-	return nil, fmt.Errorf("browsers take no key of this kind: make one of RSA with at least %d bits, or of ECDSA on P-256 or P-384", leastRSA)
+	return nil, fmt.Errorf("browsers don't accept this key type: use RSA with at least %d bits, or ECDSA on P-256 or P-384", leastRSA)
 }
 
 // inOrder says whether the certificate of the key comes first, and then always the one that has issued the one before.
 func inOrder(f SiteFiles, certs []*x509.Certificate, public crypto.PublicKey) error {
-	const order = "that of the server first, then always the one of who has issued the one before"
+	const order = "the server's certificate first, each followed by its issuer's"
 	own := slices.IndexFunc(certs, func(c *x509.Certificate) bool {
 		key, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 		return ok && key.Equal(public)
 	})
 	switch {
 	case own < 0:
-		return fmt.Errorf("the key in %s does not belong to the certificate in %s: give the two files that were made together", f.Key, f.Chain)
+		return fmt.Errorf("the key in %s does not belong to the certificate in %s: specify a matching pair", f.Key, f.Chain)
 	case own > 0:
 		return fmt.Errorf("the certificates in %s are in the wrong order, the server's is number %d: put %s", f.Chain, own+1, order)
 	}

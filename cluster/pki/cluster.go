@@ -37,7 +37,7 @@ func LoadCluster(dir string) (*Cluster, error) {
 	path := filepath.Join(dir, clusterFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("this machine belongs to no cluster (%s is missing): run `pollux init` to begin one, or `pollux join` to enter one", path)
+		return nil, fmt.Errorf("this machine belongs to no cluster (%s is missing): run `pollux init` to create one, or `pollux join` to join one", path)
 	}
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func Found(dir, name string) (*Cluster, string, error) {
 // vacant makes the directory and refuses one that holds a cluster's files.
 func vacant(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory for certificates: %w", err)
+		return fmt.Errorf("create the directory for certificates: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, clusterFile)); err == nil {
 		return fmt.Errorf("%w (%s): if it was removed from that one, stop its daemon and move %s away first", ErrExists, filepath.Join(dir, clusterFile), filepath.Dir(dir))

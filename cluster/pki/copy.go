@@ -26,7 +26,7 @@ type CopyProof struct {
 }
 
 // ErrCopy says that a file holds no copy of the CA's key.
-var ErrCopy = errors.New("this is no copy of the CA's key")
+var ErrCopy = errors.New("this is not a copy of the CA's key")
 
 func (p CopyProof) digest() []byte {
 	return digest(purposeCopy, []byte(p.At.UTC().Format(time.RFC3339)))
@@ -49,7 +49,7 @@ func ProveCopy(text []byte, now time.Time) (CopyProof, error) {
 func (id *Identity) CheckCopy(p CopyProof) error {
 	ca, ok := id.ca.PublicKey.(*ecdsa.PublicKey)
 	if !ok || !ecdsa.VerifyASN1(ca, p.digest(), p.Signature) {
-		return fmt.Errorf("%w: it is the key of something else; the CA's certificate is %s", ErrCopy, filepath.Join(id.dir, caCertFile))
+		return fmt.Errorf("%w: it is a different key; the CA's certificate is %s", ErrCopy, filepath.Join(id.dir, caCertFile))
 	}
 	return nil
 }

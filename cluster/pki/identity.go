@@ -32,7 +32,7 @@ var (
 	// ErrPeer says that a peer is not who it has to be.
 	ErrPeer = errors.New("peer")
 	// ErrEnded says that this machine's own certificate has ended: no member takes its connections.
-	ErrEnded = errors.New("this machine's certificate has ended")
+	ErrEnded = errors.New("this machine's certificate has expired")
 )
 
 // Identity is this machine's certificate and the CA against which it judges others. It is safe for
@@ -82,7 +82,7 @@ func (id *Identity) reload() error {
 	if _, err := id.Verify(cert.Leaf); err != nil {
 		var invalid x509.CertificateInvalidError
 		if now := time.Now(); errors.As(err, &invalid) && invalid.Reason == x509.Expired && now.After(cert.Leaf.NotAfter) && now.Before(id.ca.NotAfter) {
-			return fmt.Errorf("%w: %s was good until %s, and the clock here says %s", ErrEnded, path, cert.Leaf.NotAfter.Format(time.DateOnly), now.UTC().Format(time.DateOnly))
+			return fmt.Errorf("%w: %s was valid until %s, and the local time is %s", ErrEnded, path, cert.Leaf.NotAfter.Format(time.DateOnly), now.UTC().Format(time.DateOnly))
 		}
 		return fmt.Errorf("this machine's own certificate (%s): %w", path, err)
 	}
@@ -148,7 +148,7 @@ func (id *Identity) Peer() Peer {
 // Verify judges a certificate: of this CA, in its time, for one name and one role.
 func (id *Identity) Verify(cert *x509.Certificate) (Peer, error) {
 	if cert == nil {
-		return Peer{}, fmt.Errorf("%w: it shows no certificate", ErrPeer)
+		return Peer{}, fmt.Errorf("%w: it presented no certificate", ErrPeer)
 	}
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: id.roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
 		return Peer{}, fmt.Errorf("%w: %w", ErrPeer, err)
@@ -193,7 +193,7 @@ func (id *Identity) ClientConfig(peerName, alpn string) *tls.Config {
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
-				return fmt.Errorf("%w: it shows no certificate", ErrPeer)
+				return fmt.Errorf("%w: it presented no certificate", ErrPeer)
 			}
 			if _, err := id.Verify(s.PeerCertificates[0]); err != nil {
 				return err
@@ -216,14 +216,14 @@ func (id *Identity) verifyMember(alpn []string) func(tls.ConnectionState) error 
 				return id.Current(p)
 			}
 		}
-		return fmt.Errorf("%w: it speaks none of the protocols %v", ErrPeer, alpn)
+		return fmt.Errorf("%w: it supports none of the protocols %v", ErrPeer, alpn)
 	}
 }
 
 // PeerOf tells who is at the other end of a connection that ServerConfig or ClientConfig has verified.
 func PeerOf(s tls.ConnectionState) (Peer, error) {
 	if len(s.PeerCertificates) == 0 {
-		return Peer{}, fmt.Errorf("%w: it shows no certificate", ErrPeer)
+		return Peer{}, fmt.Errorf("%w: it presented no certificate", ErrPeer)
 	}
 	return subject(s.PeerCertificates[0])
 }

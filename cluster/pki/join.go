@@ -191,13 +191,13 @@ func refusal(err error) string {
 			return told.Error()
 		}
 	}
-	return "the issuing host can't let anybody in at the moment; its log says why"
+	return "the issuing host can't admit members at the moment; see its log"
 }
 
 type nameError struct{ asked, issued string }
 
 func (e *nameError) Error() string {
-	return fmt.Sprintf("the token was issued for %q, this machine is called %q; it is used up now, have a new one issued", e.issued, e.asked)
+	return fmt.Sprintf("the token was issued for %q, but this machine is called %q; it is now used up, so issue a new one", e.issued, e.asked)
 }
 
 func (i *Issuer) admit(q joinRequest) (*joinAnswer, error) {
@@ -264,7 +264,7 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}, key)
 	if err != nil {
-		return nil, "", fmt.Errorf("make the certificate request: %w", err)
+		return nil, "", fmt.Errorf("create the certificate request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, JoinTimeout)
 	defer cancel()
@@ -276,7 +276,7 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	conn, err := d.DialContext(ctx, "tcp", t.Address)
 	if err != nil {
 		if !errors.Is(err, ErrPeer) {
-			err = fmt.Errorf("%w: is its daemon running (`systemctl status pollux`), and does no firewall stand between?", err)
+			err = fmt.Errorf("%w: check that its daemon is running (`systemctl status pollux`) and that no firewall blocks it", err)
 		}
 		return nil, "", fmt.Errorf("reach the issuing host: %w", err)
 	}
@@ -288,13 +288,13 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	}
 	var a joinAnswer
 	if err := readJSON(conn, &a); err != nil {
-		return nil, "", fmt.Errorf("the issuing host's answer: %w", err)
+		return nil, "", fmt.Errorf("the issuing host's response: %w", err)
 	}
 	if a.Refused != "" {
 		return nil, "", fmt.Errorf("the issuing host refuses: %s", a.Refused)
 	}
 	if ended != nil && a.Cluster.Role != ended.Role {
-		return nil, "", fmt.Errorf("the token is for a %s, and this machine is a %s; it is used up now, have one issued with --role %s", a.Cluster.Role, ended.Role, ended.Role)
+		return nil, "", fmt.Errorf("the token is for a %s, but this machine is a %s; it is now used up, so issue one with --role %s", a.Cluster.Role, ended.Role, ended.Role)
 	}
 	keep := func() error {
 		if err := writeKey(filepath.Join(dir, hostKeyFile), key); err != nil {
@@ -322,7 +322,7 @@ func hasEnded(dir string, t Token) (*Cluster, error) {
 		return nil, err
 	}
 	if Fingerprint(ca) != t.CAFingerprint {
-		return nil, fmt.Errorf("%w, and the token is of another one: move %s away to leave it for good", ErrExists, filepath.Dir(dir))
+		return nil, fmt.Errorf("%w, and the token is for another one: move %s away to leave it permanently", ErrExists, filepath.Dir(dir))
 	}
 	return LoadCluster(dir)
 }
@@ -347,23 +347,23 @@ func pinned(fingerprint string) func(tls.ConnectionState) error {
 func (a *joinAnswer) store(dir string, t Token, name string, isOurs func(crypto.PublicKey) bool, keep func() error) error {
 	ca, err := x509.ParseCertificate(a.CA)
 	if err != nil {
-		return fmt.Errorf("the CA's certificate in the answer: %w", err)
+		return fmt.Errorf("the CA's certificate in the response: %w", err)
 	}
 	if Fingerprint(ca) != t.CAFingerprint {
-		return errors.New("the answer holds another CA than the token names")
+		return errors.New("the response holds another CA than the token names")
 	}
 	cert, err := x509.ParseCertificate(a.Certificate)
 	if err != nil {
-		return fmt.Errorf("the certificate in the answer: %w", err)
+		return fmt.Errorf("the certificate in the response: %w", err)
 	}
 	id := &Identity{ca: ca, roots: x509.NewCertPool()}
 	id.roots.AddCert(ca)
 	p, err := id.Verify(cert)
 	if err != nil {
-		return fmt.Errorf("the certificate in the answer: %w", err)
+		return fmt.Errorf("the certificate in the response: %w", err)
 	}
 	if p.Name != name || !isOurs(cert.PublicKey) || a.Cluster.Name != name || a.Cluster.Role != p.Role || len(a.Cluster.GossipKey) != 32 || a.Cluster.ID == "" {
-		return errors.New("the answer is not for this machine")
+		return errors.New("the response is not for this machine")
 	}
 	if err := writeFile(filepath.Join(dir, caCertFile), encodeCert(a.CA), 0o644); err != nil {
 		return err
@@ -384,7 +384,7 @@ func isIssuer(fingerprint string) func(tls.ConnectionState) error {
 		}
 		p, err := PeerOf(s)
 		if err == nil && p.Role != RoleHost {
-			err = fmt.Errorf("%w: %s is no host and can't let anybody in", ErrPeer, p.Name)
+			err = fmt.Errorf("%w: %s is not a host and can't admit members", ErrPeer, p.Name)
 		}
 		return err
 	}
@@ -406,7 +406,7 @@ func readJSON(r io.Reader, v any) error {
 	}
 	n := binary.LittleEndian.Uint32(h[:])
 	if n > joinBytesMax {
-		return fmt.Errorf("a message of %d bytes; at most %d are possible", n, joinBytesMax)
+		return fmt.Errorf("a message of %d bytes; the limit is %d", n, joinBytesMax)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {

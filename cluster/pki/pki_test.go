@@ -235,7 +235,7 @@ func TestTokens(t *testing.T) {
 	refused("another cluster answers", "b", diverted.String(), "does not belong to the cluster")
 
 	for _, bad := range []string{"", "pollux1.", "pollux1.AAAA", "pollux1.!!!", "x"} {
-		refused("nonsense", "b", bad, "no join token")
+		refused("nonsense", "b", bad, "invalid join token")
 	}
 	// What is stored lets nobody in.
 	b, err := os.ReadFile(filepath.Join(s.dir, tokensFile))

@@ -72,7 +72,7 @@ func (id *Identity) NewRenewal() (*Renewal, error) {
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: id.Name()}}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make the certificate request: %w", err)
+		return nil, fmt.Errorf("create the certificate request: %w", err)
 	}
 	return &Renewal{key: key, CSR: csr}, nil
 }
@@ -95,7 +95,7 @@ func (i *Issuer) Renew(p Peer, csr []byte) (der []byte, serial string, err error
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, "", fmt.Errorf("read back the certificate of %s: %w", p.Name, err)
+		return nil, "", fmt.Errorf("parse the certificate of %s: %w", p.Name, err)
 	}
 	return der, cert.SerialNumber.Text(16), nil
 }

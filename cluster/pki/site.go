@@ -110,15 +110,15 @@ func (s *Site) look() (found [2]stamp, err error) {
 			return found, err
 		}
 		if !info.Mode().IsRegular() {
-			return found, fmt.Errorf("%s is no file", path)
+			return found, fmt.Errorf("%s is not a file", path)
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
 		if !ok {
-			return found, fmt.Errorf("%s: its file system does not say when it was changed", path)
+			return found, fmt.Errorf("%s: its file system reports no modification time", path)
 		}
 		found[i] = stamp{int64(st.Dev), int64(st.Ino), st.Ctim.Nano()}
 		if i == 1 && othersRead(path, info) {
-			return found, fmt.Errorf("every user of this machine can read the key in %s, so it may be known: `chmod 600 %s`, or have a certificate with a new key issued", path, plain.Shell(path))
+			return found, fmt.Errorf("the key in %s is world-readable and may be compromised: run `chmod 600 %s`, or get a certificate with a new key", path, plain.Shell(path))
 		}
 	}
 	return found, nil
@@ -173,7 +173,7 @@ func (s *Site) covers(c *tls.Certificate) error {
 	for _, ip := range c.Leaf.IPAddresses {
 		all = append(all, ip.String())
 	}
-	has := "it has no name at all but one in its subject, where browsers don't look"
+	has := "it has no subject alternative name, and browsers ignore the common name"
 	if len(all) > 0 {
 		has = "it is for " + plain.Text(strings.Join(all, ", "))
 	}
@@ -197,7 +197,7 @@ func (s *Site) Troubles() (all []alarms.Trouble) {
 	case c == nil && failed != nil:
 		add("api certificate", fmt.Sprintf("the certificate for api_address can't be used: %v. Browsers get the cluster's own one, and warn", failed))
 	case failed != nil && now.Sub(since) >= patience:
-		add("api certificate", fmt.Sprintf("the new certificate for api_address can't be used: %v. The old one goes on until %s", failed, c.Leaf.NotAfter.UTC().Format(time.DateOnly)))
+		add("api certificate", fmt.Sprintf("the new certificate for api_address can't be used: %v. The old one stays in use until %s", failed, c.Leaf.NotAfter.UTC().Format(time.DateOnly)))
 	}
 	if c == nil {
 		return all
@@ -207,9 +207,9 @@ func (s *Site) Troubles() (all []alarms.Trouble) {
 	}
 	end := c.Leaf.NotAfter
 	if left := end.Sub(now); left <= 0 {
-		add("api certificate ends", fmt.Sprintf("the certificate for api_address has ended on %s, and browsers warn: renew %s, which is taken over without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
+		add("api certificate ends", fmt.Sprintf("the certificate for api_address expired on %s, and browsers warn: renew %s, which is reloaded without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
 	} else if left < min(siteWarning, end.Sub(c.Leaf.NotBefore)/siteLastPart) {
-		add("api certificate ends", fmt.Sprintf("the certificate for api_address ends on %s: renew %s, which is taken over without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
+		add("api certificate ends", fmt.Sprintf("the certificate for api_address expires on %s: renew %s, which is reloaded without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
 	}
 	return all
 }

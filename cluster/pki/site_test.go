@@ -139,10 +139,10 @@ func TestWhatASiteCertificateMustBe(t *testing.T) {
 		"an old passphrase":      {chain, pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Headers: map[string]string{"Proc-Type": "4,ENCRYPTED"}, Bytes: []byte("x")}), "passphrase"},
 		"a key cut off":          {chain, encodeKey([]byte("x")), "can't be read"},
 		"a certificate cut off":  {encodeCert(leaf.cert.Raw[:100]), key, "certificate 1"},
-		"a short key":            {chain, keyText(t, small), "browsers take no key of this kind"},
-		"a kind browsers lack":   {chain, keyText(t, edwards), "browsers take no key of this kind"},
-		"ended":                  {chainText(old, middle), keyText(t, old.key), "has ended on"},
-		"not good yet":           {chainText(later, middle), keyText(t, later.key), "only from"},
+		"a short key":            {chain, keyText(t, small), "browsers don't accept this key type"},
+		"a kind browsers lack":   {chain, keyText(t, edwards), "browsers don't accept this key type"},
+		"ended":                  {chainText(old, middle), keyText(t, old.key), "expired on"},
+		"not good yet":           {chainText(later, middle), keyText(t, later.key), "not valid before"},
 		"for clients":            {chainText(client, middle), keyText(t, client.key), "not for servers"},
 	} {
 		got, err := judgeChain(SiteFiles{Chain: "chain.pem", Key: "key.pem"}, c.chain, c.key, time.Now())
@@ -255,8 +255,8 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	}
 	shows(second)
 	s.now = s.now.Add(patience)
-	troubled("api certificate", "every user of this machine can read the key")
-	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "every user") {
+	troubled("api certificate", "the key")
+	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "world-readable") {
 		t.Error(err)
 	}
 	if err := os.Chmod(s.files.Key, 0o600); err != nil {
@@ -268,13 +268,13 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	}
 	shows(second)
 	s.now = s.now.Add(patience)
-	troubled("api certificate", "The old one goes on until")
+	troubled("api certificate", "The old one stays in use until")
 
 	// It ends, and is told of in time.
 	s.now = second.cert.NotAfter.Add(-14 * 24 * time.Hour)
-	troubled("api certificate ends", "ends on")
+	troubled("api certificate ends", "expires on")
 	s.now = second.cert.NotAfter.Add(time.Hour)
-	troubled("api certificate ends", "has ended on")
+	troubled("api certificate ends", "expired on")
 	shows(second)
 	s.now = second.cert.NotAfter.Add(-20 * 24 * time.Hour)
 	troubled("api certificate ends", "") // its renewal is only ten days late

@@ -63,7 +63,7 @@ func (s *slowdown) wait(conn net.Conn, refused error) error {
 	}
 	var one [1]byte
 	if _, err := conn.Read(one[:]); !errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("it did not wait for its answer: %w", err)
+		return fmt.Errorf("it did not wait for its response: %w", err)
 	}
 	return nil
 }

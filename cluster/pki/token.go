@@ -21,10 +21,10 @@ import (
 )
 
 // ErrToken says that a token is not good for joining. It does not say why to whoever has no good one.
-var ErrToken = errors.New("the token is wrong, used up or expired; have a new one issued")
+var ErrToken = errors.New("the token is wrong, used up or expired; issue a new one")
 
 // ErrTaken says that a member of the token's name lives: whoever joins would take its place.
-var ErrTaken = errors.New("a member of this name is at work; have it taken out of the cluster, and then another token issued")
+var ErrTaken = errors.New("a member with this name is active; remove it from the cluster, then issue another token")
 
 const (
 	tokenPrefix = "pollux1."
@@ -51,15 +51,15 @@ func (t Token) String() string {
 func ParseToken(s string) (Token, error) {
 	b64, ok := strings.CutPrefix(strings.TrimSpace(s), tokenPrefix)
 	if !ok {
-		return Token{}, fmt.Errorf("this is no join token: it does not begin with %q", tokenPrefix)
+		return Token{}, fmt.Errorf("invalid join token: it does not begin with %q", tokenPrefix)
 	}
 	b, err := base64.RawURLEncoding.DecodeString(b64)
 	if err != nil || len(b) <= sha256.Size+secretBytes || len(b) > 512 {
-		return Token{}, errors.New("this is no join token: part of it is missing or changed")
+		return Token{}, errors.New("invalid join token: it is incomplete or was modified")
 	}
 	address := string(b[sha256.Size+secretBytes:])
 	if _, err := netip.ParseAddrPort(address); err != nil {
-		return Token{}, errors.New("this is no join token: part of it is missing or changed")
+		return Token{}, errors.New("invalid join token: it is incomplete or was modified")
 	}
 	return Token{
 		CAFingerprint: hex.EncodeToString(b[:sha256.Size]),
@@ -120,7 +120,7 @@ func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, tim
 	}
 	all = slices.DeleteFunc(all, func(s storedToken) bool { return s.Name == name })
 	if len(all) >= tokensMax {
-		return nil, time.Time{}, fmt.Errorf("%d tokens are open; let some be used or expire first", len(all))
+		return nil, time.Time{}, fmt.Errorf("%d tokens are outstanding; use some, or wait until they expire", len(all))
 	}
 	st := storedToken{Hash: hex.EncodeToString(sum[:]), Name: name, Role: role, Expires: now.Add(valid).UTC().Truncate(time.Second)}
 	if err := t.write(append(all, st)); err != nil {

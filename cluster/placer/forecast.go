@@ -59,7 +59,7 @@ func (s *Placer) renew(pic *picture.Picture) *outlook {
 	if of := fingerprint(pic); of != o.of || pic.Now.Sub(o.at) > s.p.Config.Timeouts.Standby.D() {
 		o.of, o.at, o.forecast, o.plan = of, pic.Now, nil, nil
 		if !pic.Quorum.Healthy {
-			o.err = fmt.Errorf("%w: no majority of the voters answers, and nothing is placed without one", refusal.ErrUnreachable)
+			o.err = fmt.Errorf("%w: placement needs quorum", refusal.ErrUnreachable)
 		} else if o.pool, o.err = s.pool(pic); o.err == nil {
 			o.forecast = placement.Foresee(o.pool)
 		}
@@ -123,13 +123,13 @@ func (s *Placer) Warnings(ctx context.Context, a pact.Assignment, rule *placemen
 	}
 	for _, b := range f.Broken {
 		if b.Guest == a.Guest {
-			all = append(all, "its rule is not kept yet: "+b.Text)
+			all = append(all, "its rule is not satisfied yet: "+b.Text)
 		}
 	}
 	if rule != nil {
 		for _, other := range rule.Apart {
 			if pool.Find(other) == placement.None {
-				all = append(all, "it is to be apart from "+plain.Text(other)+", and there is no such guest yet")
+				all = append(all, "its anti-affinity rule names "+plain.Text(other)+", which does not exist yet")
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
 	}
 	for _, name := range r.Hosts {
 		if pool.Host(name) == placement.None {
-			return fmt.Errorf("%w: the rule has %s, which is no host of this cluster: `pollux host list` has them", refusal.ErrRefused, name)
+			return fmt.Errorf("%w: the rule names %s, which is not a host of this cluster: see `pollux host list`", refusal.ErrRefused, name)
 		}
 	}
 	within := 0
@@ -106,7 +106,7 @@ func (s *Placer) Replacing(ctx context.Context, host string) (done func(), err e
 		}
 		if !throttle.Sleep(ctx, s.p.Config.Timeouts.Standby.D()/10) {
 			done()
-			return nil, fmt.Errorf("%w: a guest of the pool has to have its new copy first: `pollux placement plan` shows which", refusal.ErrTimeout)
+			return nil, fmt.Errorf("%w: a guest of the pool needs its new replica first: `pollux placement plan` shows which", refusal.ErrTimeout)
 		}
 	}
 	return done, nil //nolint:nilerr // without a pool no step is under way
@@ -148,7 +148,7 @@ func (s *Placer) Choose(ctx context.Context, name string, spec pact.Spec, r *pla
 			first, second, err = placement.Choose(pool, at)
 		}
 		if err != nil {
-			return nil, cpu, fmt.Errorf("%w: %s. With --hosts it is created all the same", refusal.ErrRefused, strings.Join(append([]string{err.Error()}, said[:min(len(said), 2)]...), ". "))
+			return nil, cpu, fmt.Errorf("%w: %s. Use --hosts to create it anyway", refusal.ErrRefused, strings.Join(append([]string{err.Error()}, said[:min(len(said), 2)]...), ". "))
 		}
 		hosts = []string{pool.Hosts[first].Name, pool.Hosts[second].Name}
 		bad, why := s.objects(ctx, a, hosts)
@@ -156,7 +156,7 @@ func (s *Placer) Choose(ctx context.Context, name string, spec pact.Spec, r *pla
 		case why == nil:
 			return hosts, s.widest(spec.CPU, hosts, within), nil
 		case pool.Host(bad) == g.Primary:
-			return nil, cpu, fmt.Errorf("%w: its image lies on %s: %w", refusal.ErrRefused, bad, why)
+			return nil, cpu, fmt.Errorf("%w: its image is on %s: %w", refusal.ErrRefused, bad, why)
 		}
 		g.Barred, said = g.Barred.With(pool.Host(bad)), append(said, why.Error())
 	}

@@ -77,7 +77,7 @@ func (v *survey) hosts(patience time.Duration) error {
 		}
 		info, answers := v.pic.Hosts[m.Name]
 		if answers && info.Offer == nil { // until level 3
-			return fmt.Errorf("%w: %s does not tell how much room it has: upgrade it first", refusal.ErrRefused, m.Name)
+			return fmt.Errorf("%w: %s does not report its capacity: upgrade it first", refusal.ErrRefused, m.Name)
 		}
 		place := v.p.Quarantine.Place(pact.Assignment{}, m.Name)
 		decided := place.Bars(judge.NewReplica) != "" // by the cluster, and not for a moment

@@ -36,7 +36,7 @@ func (s *Placer) Run(ctx context.Context) {
 			hosts, err = s.step(ctx, hosts)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.p.Logger.Warn("placement pauses", zap.Error(err))
+			s.p.Logger.Warn("placement is paused", zap.Error(err))
 			throttle.Sleep(ctx, every)
 		}
 	}
@@ -57,7 +57,7 @@ func (s *Placer) step(parent context.Context, said map[string]peers.HostInfo) (h
 	}
 	defer func() {
 		if err := giveBack(parent); err != nil {
-			s.p.Logger.Info("give the turn of placement back", zap.Error(err))
+			s.p.Logger.Info("release the placement lock", zap.Error(err))
 		}
 	}()
 	hosts = s.p.Reports.All(ctx, peers.AnswerTime) // one of them may have begun to replace a host
@@ -73,7 +73,7 @@ func (s *Placer) step(parent context.Context, said map[string]peers.HostInfo) (h
 		if step.Do == placement.CallOff || step.Do == placement.Trim || !isOfHost(err) {
 			return nil, err
 		}
-		s.p.Logger.Warn("a host has failed a step of placement, and is passed over for a while", zap.Error(err))
+		s.p.Logger.Warn("a placement step failed on a host, which is skipped for a while", zap.Error(err))
 		s.memory.shun(a.Guest, step.To, time.Now())
 		return s.p.Reports.All(parent, peers.AnswerTime), nil // this member tells of that, too
 	}

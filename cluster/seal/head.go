@@ -36,7 +36,7 @@ func ParseSigned(b []byte) (Signed, error) {
 		}
 	}
 	if !bytes.Equal(s.Bytes(), b) {
-		return Signed{}, errors.New("a signature of it is there twice")
+		return Signed{}, errors.New("it has a duplicate signature")
 	}
 	return s, nil
 }
@@ -144,7 +144,7 @@ func ParseHead(b []byte) (Head, error) {
 	}
 	p, err := ParsePoint(strings.ReplaceAll(strings.TrimSuffix(s.Text, "\n"), "\n", " "))
 	if err == nil && p.text() != s.Text {
-		err = fmt.Errorf("a head of %s has not its three lines", p.Log.Dir())
+		err = fmt.Errorf("a head of %s does not have three lines", p.Log.Dir())
 	}
 	return Head{p, s}, err
 }

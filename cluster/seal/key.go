@@ -43,7 +43,7 @@ func ParseKey(text string) (Key, error) {
 	_, data, _ := strings.Cut(rest, "+")
 	raw, err := base64.StdEncoding.DecodeString(data)
 	if err != nil || len(raw) != 1+ed25519.PublicKeySize {
-		return Key{}, fmt.Errorf("%q is no key: that has the form NAME+ID+KEY, as `pollux events keys` prints it", plain.Short(text, 200))
+		return Key{}, fmt.Errorf("%q is not a key: use the form NAME+ID+KEY, as `pollux events keys` prints it", plain.Short(text, 200))
 	}
 	k := Key{Name: name, Outside: raw[0] == typeCosignature, public: [ed25519.PublicKeySize]byte(raw[1:])}
 	if k.String() != text || k.Outside && !outsideName.MatchString(name) || !k.Outside && !memberName.MatchString(name) {

@@ -12,37 +12,37 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Pollux: {{ $labels.code }}{{ with $labels.guest }}, guest {{ . }}{{ end }}{{ with $labels.host }}, host {{ . }}{{ end }}"
-          description: "Run `pollux status` on a member: it says what happened and what to do."
+          description: "Run `pollux status` on a member: it shows what happened and what to do."
       - alert: PolluxCareful
         expr: max by (cluster, code, guest, host) (pollux_alarms{severity="careful"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Pollux: {{ $labels.code }}{{ with $labels.guest }}, guest {{ . }}{{ end }}{{ with $labels.host }}, host {{ . }}{{ end }}"
-          description: "Run `pollux status` on a member: it says what happened and what to do."
+          description: "Run `pollux status` on a member: it shows what happened and what to do."
 
       - alert: PolluxMemberSilent
         expr: up{job=~"pollux.*"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Pollux: {{ $labels.instance }} does not answer Prometheus"
-          description: "The machine or its daemon is down, or the token is not good any more."
+          summary: "Pollux: {{ $labels.instance }} can't be scraped"
+          description: "The machine or its daemon is down, or the token is no longer valid."
       - alert: PolluxSilent
         expr: absent(pollux_quorum_healthy)
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "Pollux: no member answers Prometheus"
-          description: "Nobody knows how the guests are. Run `pollux status` on a member."
+          summary: "Pollux: no member can be scraped"
+          description: "The state of the guests is unknown. Run `pollux status` on a member."
 
       - alert: PolluxLongPauses
         expr: histogram_quantile(0.99, sum by (cluster, guest, le) (rate(pollux_guest_pause_seconds_bucket[10m]))) > 0.025
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Pollux: guest {{ $labels.guest }} stands still for {{ $value | humanizeDuration }} at a time"
-          description: "Its host has too little processor time, or the guest writes more memory than its pair is made for."
+          summary: "Pollux: guest {{ $labels.guest }} is paused for {{ $value | humanizeDuration }} at a time"
+          description: "Its host has too little CPU time, or the guest dirties more memory than its hosts can replicate."
 
       # Pollux has an alarm of its own where a plan is overdue. This one is also for guests that a timer or a backup program backs up.
       - alert: PolluxBackupOld
@@ -51,5 +51,5 @@ groups:
           unless max by (cluster, guest) (pollux_guest_backup_deadline_timestamp_seconds) > time()
         labels: {severity: warning}
         annotations:
-          summary: "Pollux: the last good backup of guest {{ $labels.guest }} is more than 8 days old"
+          summary: "Pollux: the last successful backup of guest {{ $labels.guest }} is more than 8 days old"
           description: "Run `pollux backup list` on a member."

@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: critical, code: guest-not-protected, guest: db}
             exp_annotations:
               summary: "Pollux: guest-not-protected, guest db"
-              description: "Run `pollux status` on a member: it says what happened and what to do."
+              description: "Run `pollux status` on a member: it shows what happened and what to do."
       - {eval_time: 10m, alertname: PolluxCareful, exp_alerts: []}
       - eval_time: 16m
         alertname: PolluxCareful
@@ -35,24 +35,24 @@ tests:
           - exp_labels: {severity: warning, code: certificate-ends, host: b}
             exp_annotations:
               summary: "Pollux: certificate-ends, host b"
-              description: "Run `pollux status` on a member: it says what happened and what to do."
+              description: "Run `pollux status` on a member: it shows what happened and what to do."
       - eval_time: 9m
         alertname: PolluxMemberSilent
         exp_alerts:
           - exp_labels: {severity: warning, job: pollux-a, instance: a}
             exp_annotations:
-              summary: "Pollux: a does not answer Prometheus"
-              description: "The machine or its daemon is down, or the token is not good any more."
+              summary: "Pollux: a can't be scraped"
+              description: "The machine or its daemon is down, or the token is no longer valid."
       - {eval_time: 14m, alertname: PolluxSilent, exp_alerts: []}
       - eval_time: 25m
         alertname: PolluxSilent
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "Pollux: no member answers Prometheus"
-              description: "Nobody knows how the guests are. Run `pollux status` on a member."
+              summary: "Pollux: no member can be scraped"
+              description: "The state of the guests is unknown. Run `pollux status` on a member."
 
-  - name: a guest that stands still for long, and one that does not
+  - name: a guest that is paused for long, and one that does not
     interval: 1m
     input_series:
       - {series: 'pollux_guest_pause_seconds_bucket{guest="slow",le="0.025"}', values: '0+10x60'}
@@ -67,8 +67,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, guest: slow}
             exp_annotations:
-              summary: "Pollux: guest slow stands still for 49.72ms at a time"
-              description: "Its host has too little processor time, or the guest writes more memory than its pair is made for."
+              summary: "Pollux: guest slow is paused for 49.72ms at a time"
+              description: "Its host has too little CPU time, or the guest dirties more memory than its hosts can replicate."
 
   - name: backups that are old, new, and as old as their plan allows
     interval: 1m
@@ -83,5 +83,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, guest: old}
             exp_annotations:
-              summary: "Pollux: the last good backup of guest old is more than 8 days old"
+              summary: "Pollux: the last successful backup of guest old is more than 8 days old"
               description: "Run `pollux backup list` on a member."

@@ -67,7 +67,7 @@ func (r Report) Err() error {
 	if len(r.Missing) == 0 {
 		return nil
 	}
-	return errors.New("not confined as it should be: " + r.Gaps())
+	return errors.New("not fully sandboxed: " + r.Gaps())
 }
 
 // Gaps are the missing measures with their reasons, in words; "": none.
@@ -94,7 +94,7 @@ func (r *Report) note(m Measure, err error) {
 }
 
 // errHalf says that a measure broke off where the process can neither go on nor back.
-var errHalf = errors.New("confinement broke off half way")
+var errHalf = errors.New("sandbox setup was interrupted")
 
 // Apply takes the measures, in an order in which none needs what an earlier one has taken away. An error means that the
 // process must end; what this machine can't do is no error but in the report.

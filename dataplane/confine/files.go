@@ -36,7 +36,7 @@ func fill(root string, dirs []Dir) error {
 	for _, d := range dirs {
 		at := filepath.Join(root, d.Path)
 		if err := os.MkdirAll(at, 0o755); err != nil {
-			return fmt.Errorf("make a place for %s: %w", d.Path, err)
+			return fmt.Errorf("create a place for %s: %w", d.Path, err)
 		}
 		if err := unix.Mount(d.Path, at, "", unix.MS_BIND, ""); err != nil {
 			return fmt.Errorf("take %s along: %w", d.Path, err)
@@ -47,7 +47,7 @@ func fill(root string, dirs []Dir) error {
 		}
 		var st unix.Statfs_t
 		if err := unix.Statfs(at, &st); err != nil {
-			return fmt.Errorf("look at %s: %w", d.Path, err)
+			return fmt.Errorf("inspect %s: %w", d.Path, err)
 		}
 		if !d.Writable || st.Flags&unix.ST_RDONLY != 0 {
 			flags |= unix.MS_RDONLY

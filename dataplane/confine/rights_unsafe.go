@@ -59,7 +59,7 @@ func dropBounding() error {
 			return nil // that was the last one
 		}
 		if err != nil {
-			return fmt.Errorf("look at capability %d: %w", c, err)
+			return fmt.Errorf("inspect capability %d: %w", c, err)
 		}
 		if has == 0 {
 			continue
@@ -75,11 +75,11 @@ func dropBounding() error {
 func dropCapabilities() error {
 	hdr := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
-	err := everywhere("give up capabilities", unix.SYS_CAPSET, uintptr(unsafe.Pointer(&hdr)), uintptr(unsafe.Pointer(&none)), 0)
+	err := everywhere("drop capabilities", unix.SYS_CAPSET, uintptr(unsafe.Pointer(&hdr)), uintptr(unsafe.Pointer(&none)), 0)
 	return errors.Join(err,
-		everywhere("give up new privileges", unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0),
+		everywhere("set no_new_privs", unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0),
 		// Nobody of the same user may look into the process, nor does it leave a core.
-		namedErr("forbid to be looked into", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)))
+		namedErr("make the process non-dumpable", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)))
 }
 
 // become makes the process its own user.

@@ -120,10 +120,9 @@ func (v View) Decide() (told *link.Plugging, ready []pact.Ready) {
 		switch {
 		case primary == s.Begun, primary && !v.Runs: // it is the other one's turn, or too early
 		case primary && !v.Pluggable && !s.Remove:
-			told.Stuck = append(told.Stuck, fmt.Sprintf("%v can't be plugged in: the guest's system does not listen for hot plug. "+
-				"One that an earlier version has booted does after its next reboot", s.Device))
+			told.Stuck = append(told.Stuck, fmt.Sprintf("%v can't be plugged in: the guest OS does not handle hot plug. A guest booted by an earlier version does after its next reboot", s.Device))
 		case primary && v.Fills: // the replica would have to begin anew
-			told.Stuck = append(told.Stuck, fmt.Sprintf("%v is changed when the replica has been filled", s.Device))
+			told.Stuck = append(told.Stuck, fmt.Sprintf("%v is changed when the replica is synchronized", s.Device))
 		case s.Remove && shown && primary:
 			told.Held = append(told.Held, s.String())
 		case s.Remove && !shown, !s.Remove && among(v.Has.Placed(), s.Device):

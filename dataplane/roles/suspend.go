@@ -51,7 +51,7 @@ func (r *Roles) resume(a pact.Assignment, decided time.Duration) error {
 	stood := r.stood
 	r.mu.Unlock()
 	if stood == nil || a.BaseTerm != r.cfg.Resumes {
-		return fmt.Errorf("term %d goes on from the memory of term %d, which this process does not hold", a.Term, a.BaseTerm)
+		return fmt.Errorf("term %d continues from the memory of term %d, which this process does not hold", a.Term, a.BaseTerm)
 	}
 	detail := map[string]any{"resumed": true, "suspended_seconds": (r.cfg.Clock() - *stood).Seconds()}
 	r.cfg.Events.Note(audit.GuestStart, detail) // Raft's entry is the record: the memory can't be resumed a second time

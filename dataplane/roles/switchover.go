@@ -23,7 +23,7 @@ func (r *Roles) Switchover() {
 	conn, to, err := e.CallAhead(ctx)
 	switch {
 	case err != nil:
-		r.log.Info("the new primary of the switchover has to call by itself", zap.Error(err))
+		r.log.Info("the new primary of the switchover must open its own connection", zap.Error(err))
 	case conn != nil:
 		go r.side.Serve(conn, to.Host)
 	}

@@ -44,13 +44,13 @@ func (f format) append(b []byte) []byte {
 func parseFormat(b []byte) (format, error) {
 	f := format{bits: b[0], depth: b[1], big: b[2] != 0, shift: [3]byte(b[10:])}
 	if b[3] == 0 {
-		return f, errors.New("it wants a palette: set it to full colour")
+		return f, errors.New("it requests a palette: set it to full colour")
 	}
 	for i := range f.most {
 		f.most[i] = binary.BigEndian.Uint16(b[4+2*i:])
 	}
 	if f.bits != 8 && f.bits != 16 && f.bits != 32 {
-		return f, fmt.Errorf("it wants pixels of %d bits: 8, 16 and 32 are possible", f.bits)
+		return f, fmt.Errorf("it requests %d bits per pixel: 8, 16 and 32 are supported", f.bits)
 	}
 	return f, nil
 }

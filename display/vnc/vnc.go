@@ -63,7 +63,7 @@ func (s Server) Serve(ctx context.Context, l net.Listener) error {
 			})
 		default:
 			c.Close()
-			s.Tell(fmt.Sprintf("a viewer was turned away: %d are connected", viewersMax))
+			s.Tell(fmt.Sprintf("a viewer was rejected: %d are connected", viewersMax))
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (v *session) greet() error {
 		return err
 	}
 	if string(version[:8]) != "RFB 003." {
-		return fmt.Errorf("it is no VNC viewer: it has said %q", version)
+		return fmt.Errorf("it is not a VNC viewer: it sent %q", version)
 	}
 	next := []byte{0, 0, 0, none} // in version 3.3 the server decides
 	if minor := string(version[8:11]); minor == "007" || minor == "008" {
@@ -124,7 +124,7 @@ func (v *session) greet() error {
 			return err
 		}
 		if chosen[0] != none {
-			return fmt.Errorf("it wants the security type %d: allow it to connect without any", chosen[0])
+			return fmt.Errorf("it requests security type %d: allow it to connect without authentication", chosen[0])
 		}
 		if next = nil; minor == "008" {
 			next = []byte{0, 0, 0, 0}
@@ -187,7 +187,7 @@ func (v *session) follow(ctx context.Context, after string) {
 		var err error
 		if after, err = v.look(ctx, after); err == nil {
 			if told {
-				v.Tell("the picture is back")
+				v.Tell("the screen is available again")
 			}
 			failed, told = time.Time{}, false
 			continue
@@ -198,7 +198,7 @@ func (v *session) follow(ctx context.Context, after string) {
 		if !told && time.Since(failed) >= dimAfter && ctx.Err() == nil {
 			told = true
 			v.change(v.dim)
-			v.Tell(fmt.Sprintf("no picture comes just now: %v", err))
+			v.Tell(fmt.Sprintf("the screen is temporarily unavailable: %v", err))
 		}
 		select {
 		case <-time.After(lookAgain):

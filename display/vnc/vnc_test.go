@@ -140,7 +140,7 @@ func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 		v.place(0x56, 1)
 		v.place(0x56, 0)
 		v.update(true)
-		if told := <-v.told; v.picture.Pix[2] != larger.Pix[2]/3 || !strings.Contains(told, "no picture comes") {
+		if told := <-v.told; v.picture.Pix[2] != larger.Pix[2]/3 || !strings.Contains(told, "the screen is temporarily unavailable") {
 			t.Errorf("the old picture is not dimmed, or told is %q", told)
 		}
 		v.way.Swallow(1)

@@ -168,13 +168,13 @@ func TestMonitorAndMetadata(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	for want, d := range map[string]Device{
-		"absolute path": {Path: "fence_ipmilan", Timeout: 1},
-		"timeout":       {Path: "/x"},
-		"retries":       {Path: "/x", Timeout: 1, Retries: 11},
-		"line break":    {Path: "/x", Timeout: 1, Secrets: map[string]string{"password": "x\naction=on"}},
-		"no space":      {Path: "/x", Timeout: 1, Parameters: map[string]string{"a b": "x"}},
-		"not for the":   {Path: "/x", Timeout: 1, Parameters: map[string]string{"action": "on"}},
-		"too":           {Path: "/x", Timeout: 1, Parameters: map[string]string{"ip": "1"}, Secrets: map[string]string{"ip": "2"}},
+		"absolute path":       {Path: "fence_ipmilan", Timeout: 1},
+		"timeout":             {Path: "/x"},
+		"retries":             {Path: "/x", Timeout: 1, Retries: 11},
+		"line break":          {Path: "/x", Timeout: 1, Secrets: map[string]string{"password": "x\naction=on"}},
+		"no space":            {Path: "/x", Timeout: 1, Parameters: map[string]string{"a b": "x"}},
+		"can't be set in the": {Path: "/x", Timeout: 1, Parameters: map[string]string{"action": "on"}},
+		"too":                 {Path: "/x", Timeout: 1, Parameters: map[string]string{"ip": "1"}, Secrets: map[string]string{"ip": "2"}},
 	} {
 		if err := d.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, expected %q", d, err, want)

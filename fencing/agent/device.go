@@ -52,21 +52,21 @@ const (
 
 var (
 	// ErrTimeout says that an agent did not end in time. Nobody knows what it has done.
-	ErrTimeout = errors.New("the fence agent did not end in time")
+	ErrTimeout = errors.New("the fence agent timed out")
 	// ErrAgent says that an agent has failed, or could not be run.
 	ErrAgent = errors.New("fence agent")
 	// ErrNotVerified says that the order was given and the state is not what was ordered.
-	ErrNotVerified = errors.New("the power was not confirmed")
+	ErrNotVerified = errors.New("the power state was not confirmed")
 )
 
 // Check reports everything that keeps a device from being used.
 func (d Device) Check() error {
 	var errs []error
 	if !strings.HasPrefix(d.Path, "/") {
-		errs = append(errs, fmt.Errorf("agent = %q: give the absolute path of a fence agent, like \"/usr/sbin/fence_ipmilan\"", d.Path))
+		errs = append(errs, fmt.Errorf("agent = %q: specify the absolute path of a fence agent, like \"/usr/sbin/fence_ipmilan\"", d.Path))
 	}
 	if d.Timeout <= 0 {
-		errs = append(errs, fmt.Errorf("timeout = %v: give more than 0", d.Timeout))
+		errs = append(errs, fmt.Errorf("timeout = %v: must be more than 0", d.Timeout))
 	}
 	if d.Retries < 0 || d.Retries > 10 {
 		errs = append(errs, fmt.Errorf("retries = %d: between 0 and 10", d.Retries))
@@ -79,7 +79,7 @@ func (d Device) Check() error {
 			case strings.ContainsAny(set[k], "\n\r\x00"):
 				errs = append(errs, fmt.Errorf("parameter %s: its value may have no line break", k))
 			case k == "action" || k == "option":
-				errs = append(errs, fmt.Errorf("parameter %s: what the agent does is not for the configuration to say", k))
+				errs = append(errs, fmt.Errorf("parameter %s: the agent's action can't be set in the configuration", k))
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func (d Device) name() string { return filepath.Base(d.Path) }
 func (d Device) failed(a Action, r answer, what string) error {
 	words := plain.Short(strings.Join(strings.Fields(d.redact(r.stderr+"\n"+r.stdout)), " "), wordsMax)
 	if words == "" {
-		words = "it said nothing"
+		words = "it printed nothing"
 	}
 	return fmt.Errorf("%w: %s %s: %s (exit code %d): %s", ErrAgent, d.name(), a, what, r.code, words)
 }
@@ -104,7 +104,7 @@ func (d Device) Status(ctx context.Context) (Power, error) {
 	for _, word := range saysState.FindAllString(r.stdout, -1) {
 		w := Power(strings.ToLower(word))
 		if said != "" && said != w {
-			return "", d.failed(Status, r, "it says on and off")
+			return "", d.failed(Status, r, "it reports both on and off")
 		}
 		said = w
 	}
@@ -114,9 +114,9 @@ func (d Device) Status(ctx context.Context) (Power, error) {
 	case r.code == exitOff && said == PowerOff:
 		return PowerOff, nil
 	case r.code == exitOff && said == "":
-		return "", d.failed(Status, r, "its exit code means off, and it does not say so")
+		return "", d.failed(Status, r, "its exit code means off, but its output does not confirm that")
 	case r.code == 0 || r.code == exitOff:
-		return "", d.failed(Status, r, "what it says is not what its exit code means")
+		return "", d.failed(Status, r, "its output contradicts its exit code")
 	}
 	return "", d.failed(Status, r, "failed")
 }

@@ -26,7 +26,7 @@ func ReadSecrets(path string) (map[string]string, error) {
 		return nil, fmt.Errorf("read the fence agent's secrets: %w", err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Mode&0o077 != 0 || st.Uid != uint32(os.Geteuid()) && st.Uid != 0 {
-		return nil, fmt.Errorf("%s must be a file that nobody but its owner, root or the daemon's user, may read or change: `chmod 600 %s`", path, plain.Shell(path))
+		return nil, fmt.Errorf("%s must be a file that only its owner, root or the daemon's user, can read or change: `chmod 600 %s`", path, plain.Shell(path))
 	}
 	b, err := textfile.Read(f, secretsMax)
 	if err != nil {

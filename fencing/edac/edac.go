@@ -93,7 +93,7 @@ func readCount(path string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%s is no counter: %w", path, err)
+		return 0, fmt.Errorf("%s is not a counter: %w", path, err)
 	}
 	return n, nil
 }

@@ -52,7 +52,7 @@ func TestRead(t *testing.T) {
 		t.Errorf("%+v %v, expected %+v", Since(was, is), err, want)
 	}
 	write(t, sys, map[string]string{"mc1/ce_count": "many"})
-	if all, err := Read(sys); err == nil || !strings.Contains(err.Error(), "mc1/ce_count is no counter") || len(all) < 4 {
+	if all, err := Read(sys); err == nil || !strings.Contains(err.Error(), "mc1/ce_count is not a counter") || len(all) < 4 {
 		t.Errorf("%v %v", all, err)
 	}
 }

@@ -59,11 +59,11 @@ func Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (bool, err
 func ask(bridge netlink.Link, whose netip.Addr, within time.Duration, send func(question []byte) error) (net.HardwareAddr, error) {
 	a := bridge.Attrs()
 	if len(a.HardwareAddr) != 6 || !whose.Is4() {
-		return nil, fmt.Errorf("ask for %v behind %s: only IPv4 over Ethernet can be asked for", whose, a.Name)
+		return nil, fmt.Errorf("probe %v through %s: only IPv4 over Ethernet is supported", whose, a.Name)
 	}
 	mac, err := exchange(a.Index, arpAsks(a.HardwareAddr, ownAddress(bridge, whose), whose), whose, within, send)
 	if err != nil {
-		return nil, fmt.Errorf("ask for %v behind %s: %w", whose, a.Name, err)
+		return nil, fmt.Errorf("probe %v through %s: %w", whose, a.Name, err)
 	}
 	return mac, nil
 }

@@ -79,7 +79,7 @@ func blame(bridge string, kind Traffic, handsOver bool, chains []chain) string {
 	if cause := find(false, ofBridges); cause != "" {
 		return dropped + cause + ": accept them there"
 	}
-	return dropped + "look at `ebtables -L`, `nft list ruleset` and `bridge vlan`"
+	return dropped + "check `ebtables -L`, `nft list ruleset` and `bridge vlan`"
 }
 
 // forwardChains lists the base chains through which forwarded frames and packets go.

@@ -33,7 +33,7 @@ func Links() ([]netlink.Link, error) {
 			return links, err
 		}
 	}
-	return nil, errors.New("the list of interfaces does not come to rest")
+	return nil, errors.New("the list of interfaces keeps changing")
 }
 
 // VisitorPrefix is the prefix of virtual cables that lead to clients of this program's own. They come and go, and never
@@ -77,7 +77,7 @@ func up(l netlink.Link) bool {
 }
 
 // NoCable is what Cut returns for a bridge without cables: one that is only for guests, or one that has lost its card.
-const NoCable = "no cable is on the bridge"
+const NoCable = "the bridge has no uplink"
 
 // Cut says why nothing can leave by the bridge; "" if something can, as far as cables tell.
 func (b Bridge) Cut() string {
@@ -85,7 +85,7 @@ func (b Bridge) Cut() string {
 	case b.Link == nil:
 		return "there is no such bridge"
 	case b.Link.Attrs().RawFlags&unix.IFF_UP == 0:
-		return "the bridge is switched off"
+		return "the bridge is down"
 	case len(b.Ports) == 0:
 		return NoCable
 	case slices.ContainsFunc(b.Ports, func(p Port) bool { return p.Up }):
@@ -107,7 +107,7 @@ func (b Bridge) Waits(states map[int]State) string {
 		case states[p.Index] == Blocking:
 			why = fmt.Sprintf("the spanning tree protocol blocks %s", p.Name)
 		case states[p.Index] == Listening, states[p.Index] == Learning:
-			why = fmt.Sprintf("the spanning tree protocol lets nothing through %s yet, which takes up to 30 s", p.Name)
+			why = fmt.Sprintf("the spanning tree protocol is not forwarding on %s yet, which takes up to 30 s", p.Name)
 		default:
 			return ""
 		}

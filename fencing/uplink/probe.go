@@ -41,7 +41,7 @@ func OpenProbe(bridge netlink.Link) (*Probe, error) {
 		Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true,
 	}
 	if err := netlink.LinkAdd(tap); err != nil {
-		return nil, fmt.Errorf("make a port for %s: %w", on.Name, err)
+		return nil, fmt.Errorf("create a port for %s: %w", on.Name, err)
 	}
 	p := &Probe{link: tap, tap: tap.Fds[0], known: map[netip.Addr]net.HardwareAddr{}}
 	var own net.HardwareAddr

@@ -53,7 +53,7 @@ func SpanningTree(bridge netlink.Link) (silent time.Duration, err error) {
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("look at the spanning tree protocol of %s: %w", bridge.Attrs().Name, err)
+		return 0, fmt.Errorf("inspect the spanning tree protocol of %s: %w", bridge.Attrs().Name, err)
 	}
 	return silent, nil
 }

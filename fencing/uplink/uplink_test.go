@@ -33,15 +33,15 @@ func TestFind(t *testing.T) {
 		cut   string
 	}{
 		"no bridge":                    {[]netlink.Link{eth(0, on)}, "there is no such bridge"},
-		"switched off":                 {[]netlink.Link{&netlink.Bridge{LinkAttrs: attrs("br0", 1, 0, 0)}, eth(1, on)}, "the bridge is switched off"},
-		"guests alone":                 {[]netlink.Link{br0, tap, eth(9, on)}, "no cable is on the bridge"},
+		"is down":                      {[]netlink.Link{&netlink.Bridge{LinkAttrs: attrs("br0", 1, 0, 0)}, eth(1, on)}, "the bridge is down"},
+		"guests alone":                 {[]netlink.Link{br0, tap, eth(9, on)}, "the bridge has no uplink"},
 		"a cable":                      {[]netlink.Link{br0, tap, eth(1, on)}, ""},
 		"without a carrier":            {[]netlink.Link{br0, tap, eth(1, off)}, "no carrier on eth0"},
 		"a container is no way out":    {[]netlink.Link{br0, container, eth(1, off)}, "no carrier on eth0"},
 		"one of two":                   {[]netlink.Link{br0, eth(1, off), bond(on)}, ""},
 		"neither":                      {[]netlink.Link{br0, eth(1, off), bond(off)}, "no carrier on eth0, bond0"},
 		"this host is a container":     {[]netlink.Link{br0, container, tap}, ""},
-		"clients of our own":           {[]netlink.Link{br0, &netlink.Veth{LinkAttrs: attrs(VisitorPrefix+"0", 3, 1, on)}}, "no cable is on the bridge"},
+		"clients of our own":           {[]netlink.Link{br0, &netlink.Veth{LinkAttrs: attrs(VisitorPrefix+"0", 3, 1, on)}}, "the bridge has no uplink"},
 		"a port that waits for 802.1X": {[]netlink.Link{br0, eth(1, unix.IFF_UP|unix.IFF_LOWER_UP)}, "no carrier on eth0"},
 	} {
 		if got := Find(c.links, "br0").Cut(); got != c.cut {
@@ -59,7 +59,7 @@ func TestACableThatWaits(t *testing.T) {
 		"both forward":           {Forwarding, Forwarding, ""},
 		"two ways, one of which": {Blocking, Forwarding, ""},
 		"only just plugged in":   {Disabled, Blocking, ""},
-		"the host has booted":    {Listening, Learning, "lets nothing through eth1 yet"},
+		"the host has booted":    {Listening, Learning, "is not forwarding on eth1 yet"},
 		"a loop elsewhere":       {Listening, Blocking, "blocks eth1"},
 	} {
 		if got := b.Waits(map[int]State{4: c.eth0, 5: c.eth1}); (got == "") != (c.why == "") || !strings.Contains(got, c.why) {

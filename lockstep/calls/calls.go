@@ -24,10 +24,10 @@ type Route struct {
 }
 
 // ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
-var ErrMute = errors.New("the connection is made, and then nothing arrives")
+var ErrMute = errors.New("the connection is established, but nothing arrives")
 
 // Vanished is what an operator should look at when only small packets arrive.
-const Vanished = "full packets vanish on the way: some switch, tunnel or interface on it probably has a smaller MTU than this host's interface"
+const Vanished = "full-size packets are dropped: a switch, tunnel or interface on the path probably has a smaller MTU than this host's interface"
 
 // Config is what a Caller is made of.
 type Config struct {
@@ -122,7 +122,7 @@ func (c *Caller) Call(ctx context.Context, p link.Peer) (*Call, error) {
 	conn, err := c.cfg.Dial(ctx, r)
 	if err != nil {
 		c.failed(set, r.Link, now, err)
-		return nil, fmt.Errorf("call the replica at %s: %w", r.Address, err)
+		return nil, fmt.Errorf("connect to the replica at %s: %w", r.Address, err)
 	}
 	return &Call{conn, set, r.Link}, nil
 }

@@ -70,7 +70,7 @@ func (c *Caller) probeLink(ctx context.Context, set *links.Set, i int, p link.Pe
 var (
 	errProbeAnew  = errors.New("full packets are tried again")
 	errMuteSince  = fmt.Errorf("%w any more", ErrMute) // full packets did before
-	errStoodStill = errors.New("this process stood still during the call")
+	errStoodStill = errors.New("this process was stalled while connecting")
 )
 
 // probe makes a connection and sends probes until it fails.
@@ -123,7 +123,7 @@ func (c *Caller) probe(ctx context.Context, set *links.Set, i int, r Route, what
 		select {
 		case a := <-answers:
 			if a.err != nil {
-				return fmt.Errorf("the twin has ended the probes: %w", a.err)
+				return fmt.Errorf("the peer has ended the probes: %w", a.err)
 			}
 			heard, answered = c.cfg.Now(), a.sequence
 			c.cfg.Lock.Lock()

@@ -188,12 +188,12 @@ func (c *Core) absorb(ev Event) {
 		if ev.Term > c.heard {
 			c.heard, c.word = ev.Term, true
 			c.doubt++
-			c.detail = fmt.Sprintf("somebody speaks of term %d", ev.Term)
+			c.detail = fmt.Sprintf("a peer reports term %d", ev.Term)
 		}
 	case OwnGap:
 		c.gap = true
 		c.doubt++
-		c.detail = "this process stood still for the detection time"
+		c.detail = "this process was stalled for the detection time"
 	case MarkerDurable:
 		c.marker = max(c.marker, ev.Term)
 	case Shed:
@@ -494,7 +494,7 @@ func (c *Core) refuseSwitchover() string {
 	case c.power != "" || c.killed != "":
 		return "the guest is being stopped"
 	case c.switching || c.final != 0:
-		return "a switchover is under way"
+		return "a switchover is in progress"
 	}
 	return ""
 }

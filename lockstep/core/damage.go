@@ -29,13 +29,13 @@ func (c *Core) damaged(ev Damaged) {
 	switch held := c.stream.state == streamUp && c.stream.filled; {
 	case c.entitled().IsZero() && !ev.Needed && (ev.Dirty || !held):
 		// Nobody has the content, nobody could go on from an earlier one, and the guest may never want it.
-		c.detail = why + ", which the guest has not touched since: it goes on, and can't be protected here"
+		c.detail = why + ", which the guest has not accessed since: it keeps running, but can't be protected here"
 		c.lostPage = why
 		return
 	case known && !ev.Dirty:
 		return // it has been asked for
 	case !held:
-		c.setFault(why + ", and no replica to heal it from")
+		c.setFault(why + ", and no replica to repair it from")
 	case ev.Dirty:
 		c.setFault(why + ", written since the last checkpoint")
 	case len(c.pages) >= maxDamaged:

@@ -79,9 +79,9 @@ func (c *Core) Facts() (all []link.Fact) {
 	}
 	switch {
 	case c.heard > c.a.Term:
-		all = append(all, link.Fact{Kind: link.FactDoubt, Text: fmt.Sprintf("somebody speaks of term %d", c.heard)})
+		all = append(all, link.Fact{Kind: link.FactDoubt, Text: fmt.Sprintf("a peer reports term %d", c.heard)})
 	case c.gap:
-		all = append(all, link.Fact{Kind: link.FactDoubt, Text: "this process stood still for the detection time"})
+		all = append(all, link.Fact{Kind: link.FactDoubt, Text: "this process was stalled for the detection time"})
 	}
 	if c.asked.goSolo {
 		f := link.Fact{Kind: link.FactLeaving, Host: c.entitled().Host}

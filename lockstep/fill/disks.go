@@ -164,7 +164,7 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 	}
 	equal := c.zeros > 0 && blockfile.IsZero(b) || c.zeros == 0 && xxh3.Hash128(b).Bytes() == c.sum
 	if d, ok := file.(Fixed); ok && d.Fixed() && !equal {
-		return false, fmt.Errorf("disk %d can only be read, and holds something else on the replica's host, from byte %d on: put the same image on both hosts", disk, r.from)
+		return false, fmt.Errorf("disk %d is read-only, and differs on the replica's host from byte %d on: put the same image on both hosts", disk, r.from)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,39 +23,39 @@ func TestWhatMayLeaveByAgreement(t *testing.T) {
 	data := func(at uint32, s string) wire { return wire{sequence: at, flags: ack, data: s} }
 	control := func(at uint32, f byte) wire { return wire{sequence: at, flags: ack | f} }
 	has := func(upTo uint32) wire { return wire{sequence: 7, answers: upTo, flags: ack} }
-	const content, ending = "port 5432: the content of an answer", "port 5432: where a connection ends"
+	const content, ending = "port 5432: the content of a response", "port 5432: where a connection ends"
 	long := strings.Repeat("x", 1500)
 	for name, c := range map[string]struct {
 		copied, sent []wire
 		want         string
 	}{
-		"the same":                           {[]wire{data(7, "ab")}, []wire{data(7, "ab")}, "leaves"},
-		"nothing yet":                        {nil, []wire{data(7, "ab")}, "waits"},
-		"a part of it":                       {[]wire{data(7, "a")}, []wire{data(7, "ab")}, "waits"},
-		"all but the middle":                 {[]wire{data(7, "a"), data(9, "c")}, []wire{data(7, "abc")}, "waits"},
-		"cut differently":                    {[]wire{data(7, "a"), data(8, "bcd")}, []wire{data(7, "ab"), data(9, "cd")}, "leaves leaves"},
-		"in another order":                   {[]wire{data(8, "b"), data(7, "a")}, []wire{data(7, "ab")}, "leaves"},
-		"repeated by the guest":              {[]wire{data(7, "ab")}, []wire{data(7, "ab"), data(7, "ab"), data(8, "bc")}, "leaves leaves waits"},
-		"numbers that wrap around":           {[]wire{data(1<<32-1, "a"), data(0, "bc")}, []wire{data(1<<32-1, "abc")}, "leaves"},
-		"another last byte":                  {[]wire{data(7, "aX")}, []wire{data(7, "ab")}, content},
-		"the same at another position":       {[]wire{data(9, "ab")}, []wire{data(7, "ab")}, "waits"},
-		"on another connection":              {[]wire{{here: 5432, farther: 40001, sequence: 7, flags: ack, data: "a"}}, []wire{data(7, "a")}, "waits"},
-		"in another VLAN":                    {[]wire{{tagged: true, sequence: 7, flags: ack, data: "a"}}, []wire{data(7, "a")}, "waits"},
-		"IPv6":                               {[]wire{{v6: true, data: "a"}}, []wire{{v6: true, data: "a"}}, "leaves"},
-		"an acknowledgement of both":         {[]wire{has(100)}, []wire{has(90), has(100)}, "leaves leaves"},
-		"one of what the copy has not taken": {[]wire{has(99)}, []wire{has(100)}, "waits"},
-		"acknowledgements that wrap around":  {[]wire{has(1<<32 - 2), has(3), has(1<<32 - 1)}, []wire{has(1<<32 - 1), has(3), has(4)}, "leaves leaves waits"},
-		"an answer that acknowledges more":   {[]wire{data(7, "a")}, []wire{{sequence: 7, answers: 1, flags: ack, data: "a"}}, "waits"},
-		"a new connection":                   {[]wire{control(7, syn)}, []wire{control(7, syn)}, "port 5432: a new connection"},
-		"both close":                         {[]wire{data(7, "a"), control(8, fin)}, []wire{{sequence: 7, flags: ack | fin, data: "a"}}, "leaves"},
-		"only the guest closes":              {[]wire{data(7, "a")}, []wire{{sequence: 7, flags: ack | fin, data: "a"}}, "waits"},
-		"the copy goes on instead":           {[]wire{data(7, "ab")}, []wire{data(7, "a"), control(8, fin)}, "leaves " + ending},
-		"the copy closes instead":            {[]wire{control(7, fin)}, []wire{data(7, "a")}, ending},
-		"the copy resets instead":            {[]wire{control(7, rst)}, []wire{data(7, "a")}, ending},
-		"both reset":                         {[]wire{control(7, rst)}, []wire{control(7, rst)}, "leaves"},
-		"only the guest resets":              {[]wire{has(0)}, []wire{control(7, rst)}, "waits"},
-		"the copy resets elsewhere":          {[]wire{control(8, rst)}, []wire{control(7, rst)}, "waits"},
-		"too much is said ahead":             {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindWords[TooMuch]},
+		"the same":                                 {[]wire{data(7, "ab")}, []wire{data(7, "ab")}, "leaves"},
+		"nothing yet":                              {nil, []wire{data(7, "ab")}, "waits"},
+		"a part of it":                             {[]wire{data(7, "a")}, []wire{data(7, "ab")}, "waits"},
+		"all but the middle":                       {[]wire{data(7, "a"), data(9, "c")}, []wire{data(7, "abc")}, "waits"},
+		"cut differently":                          {[]wire{data(7, "a"), data(8, "bcd")}, []wire{data(7, "ab"), data(9, "cd")}, "leaves leaves"},
+		"in another order":                         {[]wire{data(8, "b"), data(7, "a")}, []wire{data(7, "ab")}, "leaves"},
+		"repeated by the guest":                    {[]wire{data(7, "ab")}, []wire{data(7, "ab"), data(7, "ab"), data(8, "bc")}, "leaves leaves waits"},
+		"numbers that wrap around":                 {[]wire{data(1<<32-1, "a"), data(0, "bc")}, []wire{data(1<<32-1, "abc")}, "leaves"},
+		"another last byte":                        {[]wire{data(7, "aX")}, []wire{data(7, "ab")}, content},
+		"the same at another position":             {[]wire{data(9, "ab")}, []wire{data(7, "ab")}, "waits"},
+		"on another connection":                    {[]wire{{here: 5432, farther: 40001, sequence: 7, flags: ack, data: "a"}}, []wire{data(7, "a")}, "waits"},
+		"in another VLAN":                          {[]wire{{tagged: true, sequence: 7, flags: ack, data: "a"}}, []wire{data(7, "a")}, "waits"},
+		"IPv6":                                     {[]wire{{v6: true, data: "a"}}, []wire{{v6: true, data: "a"}}, "leaves"},
+		"an acknowledgement of both":               {[]wire{has(100)}, []wire{has(90), has(100)}, "leaves leaves"},
+		"one of what the replica has not received": {[]wire{has(99)}, []wire{has(100)}, "waits"},
+		"acknowledgements that wrap around":        {[]wire{has(1<<32 - 2), has(3), has(1<<32 - 1)}, []wire{has(1<<32 - 1), has(3), has(4)}, "leaves leaves waits"},
+		"an answer that acknowledges more":         {[]wire{data(7, "a")}, []wire{{sequence: 7, answers: 1, flags: ack, data: "a"}}, "waits"},
+		"a new connection":                         {[]wire{control(7, syn)}, []wire{control(7, syn)}, "port 5432: a new connection"},
+		"both close":                               {[]wire{data(7, "a"), control(8, fin)}, []wire{{sequence: 7, flags: ack | fin, data: "a"}}, "leaves"},
+		"only the guest closes":                    {[]wire{data(7, "a")}, []wire{{sequence: 7, flags: ack | fin, data: "a"}}, "waits"},
+		"the copy goes on instead":                 {[]wire{data(7, "ab")}, []wire{data(7, "a"), control(8, fin)}, "leaves " + ending},
+		"the copy closes instead":                  {[]wire{control(7, fin)}, []wire{data(7, "a")}, ending},
+		"the copy resets instead":                  {[]wire{control(7, rst)}, []wire{data(7, "a")}, ending},
+		"both reset":                               {[]wire{control(7, rst)}, []wire{control(7, rst)}, "leaves"},
+		"only the guest resets":                    {[]wire{has(0)}, []wire{control(7, rst)}, "waits"},
+		"the copy resets elsewhere":                {[]wire{control(8, rst)}, []wire{control(7, rst)}, "waits"},
+		"too much is said ahead":                   {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindWords[TooMuch]},
 	} {
 		a := NewAgreement(1 << 12)
 		for _, w := range c.copied {

@@ -35,14 +35,14 @@ type Verdict struct {
 func (v Verdict) Differs() bool { return v.Kind < TooMuch }
 
 var kindWords = map[Kind]string{
-	Content:   "the content of an answer",
+	Content:   "the content of a response",
 	Ending:    "where a connection ends",
 	OnlyGuest: "only the guest has sent something",
-	OnlyCopy:  "only its copy has sent something",
+	OnlyCopy:  "only its replica has sent something",
 	Opened:    "a new connection",
-	TooMuch:   "one copy has said more ahead of the other than can be kept",
-	TooMany:   "the guest has had more connections than can be followed",
-	Deaf:      "the copy has not taken all that the guest has received",
+	TooMuch:   "one side is too far ahead of the other to buffer its output",
+	TooMany:   "the guest has had more connections than can be tracked",
+	Deaf:      "the replica has not received all of the guest's input",
 }
 
 // String is for people.

@@ -130,7 +130,7 @@ func (g *Governor) Allow(whyNot string, insists bool, now time.Duration) {
 	case whyNot != "":
 		g.f.Why = whyNot
 	case g.barred || g.f.Why == "" && g.State() == Checkpoints:
-		g.f.Why = "lockstep is still to be tried"
+		g.f.Why = "lockstep has not been tried yet"
 	}
 	g.barred = whyNot != ""
 }
@@ -200,7 +200,7 @@ func (g *Governor) tried(agreed bool, now time.Duration) {
 	case g.differed >= trialDiffered:
 		g.fallBack(tooDifferent, now)
 	case g.compared >= trialAnswers:
-		g.fallBack("the second copy answers too late", now)
+		g.fallBack("the replica responds too late", now)
 	}
 }
 
@@ -225,7 +225,7 @@ func (g *Governor) Decide(now time.Duration) {
 		g.consider(answers, mean, now)
 	case Trial:
 		if now-g.since >= trialTime {
-			g.fallBack("too few answers were agreed upon in the trial", now)
+			g.fallBack("too few responses matched in the trial", now)
 		}
 	case Lockstep:
 		if answers > 0 {
@@ -248,8 +248,8 @@ func (g *Governor) Decide(now time.Duration) {
 }
 
 const (
-	fewAnswers   = "the guest gives too few answers to gain anything"
-	tooDifferent = "the two copies give different answers too often"
+	fewAnswers   = "the guest sends too few responses to gain anything"
+	tooDifferent = "the responses of primary and replica differ too often"
 )
 
 // consider ends a second of checkpoints.
@@ -269,7 +269,7 @@ func (g *Governor) consider(answers int, mean, now time.Duration) {
 		g.compare(Lockstep, "", now)
 	case answers >= enough:
 		g.load = float64(answers)
-		g.compare(Trial, "the second copy's answers are being compared", now)
+		g.compare(Trial, "the replica's responses are being compared", now)
 	default:
 		g.f.Why = fewAnswers
 	}
@@ -292,7 +292,7 @@ func (g *Governor) overdrawn(wait, now time.Duration) {
 		g.account = 0
 		return
 	}
-	g.fallBack(fmt.Sprintf("answers have waited longer in lockstep than the %v that a checkpoint takes", g.f.Checkpoint.Round(10*time.Microsecond)), now)
+	g.fallBack(fmt.Sprintf("responses have waited longer in lockstep than the %v that a checkpoint takes", g.f.Checkpoint.Round(10*time.Microsecond)), now)
 	g.failedWait = wait
 }
 

@@ -21,7 +21,7 @@ func (g *guest) second(answers int, agreed time.Duration, differs int) State {
 		switch was := g.State(); {
 		case was == Checkpoints:
 		case differs > 0 && i%differs == 0:
-			g.Differed("port 5432: the content of an answer", g.now)
+			g.Differed("port 5432: the content of a response", g.now)
 			waited *= 2
 		default:
 			if g.Agreed(g.now); was == Lockstep {
@@ -76,19 +76,19 @@ func TestAnswersThatDifferAreTriedEverMoreRarely(t *testing.T) {
 			t.Errorf("trial %d comes %v after the one before; want %v", i+1, got, want)
 		}
 	}
-	if f := g.Figures(); len(trials) != 12 || f.Differences != 12*trialDiffered || f.Differed != "port 5432: the content of an answer" || f.Saved != 0 {
+	if f := g.Figures(); len(trials) != 12 || f.Differences != 12*trialDiffered || f.Differed != "port 5432: the content of a response" || f.Saved != 0 {
 		t.Errorf("%d trials: %+v", len(trials), f)
 	}
 }
 
 func TestATrialEnds(t *testing.T) {
 	for name, end := range map[string]func(*guest){
-		"the second copy answers too late": func(g *guest) {
+		"the replica responds too late": func(g *guest) {
 			for range trialAnswers {
 				g.Late("port 80: only the guest has sent something", g.now)
 			}
 		},
-		"too few answers were agreed upon in the trial": func(g *guest) {
+		"too few responses matched in the trial": func(g *guest) {
 			for range trialTime / Every {
 				g.second(1, 0, 0)
 			}
@@ -126,10 +126,10 @@ func TestWhoInsistsHasLockstepWheneverTheReplicaCanRun(t *testing.T) {
 			t.Fatalf("%+v", g.Figures())
 		}
 	}
-	if g.Allow("b needs its processors", true, g.now); g.second(100, 0, 0) != Checkpoints || g.Figures().Why != "b needs its processors" || g.Figures().Saved >= 0 {
+	if g.Allow("b needs its CPUs", true, g.now); g.second(100, 0, 0) != Checkpoints || g.Figures().Why != "b needs its CPUs" || g.Figures().Saved >= 0 {
 		t.Errorf("%+v", g.Figures())
 	}
-	if g.Allow("", true, g.now); g.Figures().Why == "b needs its processors" || g.second(0, 0, 0) != Lockstep {
+	if g.Allow("", true, g.now); g.Figures().Why == "b needs its CPUs" || g.second(0, 0, 0) != Lockstep {
 		t.Errorf("%+v", g.Figures())
 	}
 }

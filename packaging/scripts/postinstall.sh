@@ -2,7 +2,7 @@
 case "$1 $2" in
 "configure "?* | "2 ") ;;
 "configure " | "1 ")
-	echo "pollux: next, run \`pollux setup\`: it founds a cluster on the first host, and joins it on the other machines." >&2
+	echo "pollux: next, run \`pollux setup\`: it creates a cluster on the first host, and joins it on the other machines." >&2
 	exit 0
 	;;
 *) exit 0 ;;
@@ -10,11 +10,11 @@ esac
 systemd || exit 0
 systemctl daemon-reload || true
 if systemctl --quiet is-active pollux.service; then
-	echo "pollux: restarting the daemon. Guests go on." >&2
-	service restart || echo "pollux: the daemon does not start: see \`journalctl -u pollux\`. Guests go on without it." >&2
+	echo "pollux: restarting the daemon. Guests keep running." >&2
+	service restart || echo "pollux: the daemon does not start: see \`journalctl -u pollux\`. Guests keep running without it." >&2
 fi
 here=$(guests_here)
 if [ -n "$here" ]; then
 	echo "pollux: these guests have processes of the previous version on this machine: $here." >&2
-	echo "pollux: \`pollux status\` shows how far the cluster is; /usr/share/doc/pollux/maintenance.md how to renew them." >&2
+	echo "pollux: \`pollux status\` shows the upgrade's progress; /usr/share/doc/pollux/upgrade.md explains how to renew them." >&2
 fi

@@ -3,7 +3,7 @@ case "$1" in
 purge)
 	here=$(guests_here)
 	if [ -n "$here" ]; then
-		echo "pollux: not purged: guests, or copies of them, still have processes on this machine: $here." >&2
+		echo "pollux: not purged: guests or replicas still have processes on this machine: $here." >&2
 		echo "pollux: install the package again, run systemctl enable --now pollux, and take the machine out of its cluster first." >&2
 		exit 1
 	fi

@@ -10,6 +10,6 @@ if systemd; then
 fi
 here=$(guests_here)
 if [ -n "$here" ]; then
-	echo "pollux: guests, or copies of them, still have processes on this machine, and go on without a daemon: $here." >&2
-	echo "pollux: nothing looks after them now. To end them, install the package again and run: systemctl enable --now pollux" >&2
+	echo "pollux: guests or replicas still have processes on this machine, and keep running without a daemon: $here." >&2
+	echo "pollux: they are now unmanaged. To stop them, install the package again and run: systemctl enable --now pollux" >&2
 fi

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrChanged says that a round is of no use: a disk has grown, come, gone or failed meanwhile.
-var ErrChanged = errors.New("the guest's disks have changed while they were copied: they are compared anew")
+var ErrChanged = errors.New("the guest's disks have changed while they were copied: they are compared again")
 
 // Sender is the primary's side. After an error it is of no more use.
 type Sender struct {
@@ -166,7 +166,7 @@ func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoin
 	case there == nil && zero, there != nil && xxh3.Hash128(b).Bytes() == *there:
 		return nil
 	case d.ReadOnly:
-		return fmt.Errorf("disk %d can only be read, and holds something else on the new host, from byte %d on: put the same image on both hosts", number, at)
+		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", number, at)
 	}
 	run := &x.run
 	if n := run.Len(); n > 0 && (run.Offset+n != at || zero != (run.Zeros > 0) || n+int64(len(b)) > checkpoint.MaxDataBytes) {

@@ -203,7 +203,7 @@ func (r *Record) readStamp() error {
 		last = last.Add(stampSlack)
 	}
 	if r.cfg.Devices != ([16]byte{}) && (r.cfg.Uncounted || [16]byte(b[24:40]) != r.cfg.Devices) {
-		return errors.New("nobody can tell whether a block device of this host was changed since a guest used it")
+		return errors.New("it can't be determined whether a block device of this host was changed since a guest used it")
 	}
 	if r.cfg.Written.After(last) {
 		return fmt.Errorf("a disk of this host was changed at %s, while no guest used it", r.cfg.Written.UTC().Format(time.DateTime))

@@ -173,14 +173,14 @@ func TestDoubts(t *testing.T) {
 				b.t.Error(err)
 			}
 			b.cfg.Devices = [16]byte{2}
-		}, "nobody can tell"},
-		"a device of a process that died": {func(b *bed) { b.cfg.Devices = [16]byte{1} }, "nobody can tell"},
+		}, "it can't be determined"},
+		"a device of a process that died": {func(b *bed) { b.cfg.Devices = [16]byte{1} }, "it can't be determined"},
 		"a device whose writes are not counted": {func(b *bed) {
 			b.cfg.Last = Last{Devices: [16]byte{1}, Uncounted: true}
 			if err := b.Close(b.cfg.Last); err != nil {
 				b.t.Error(err)
 			}
-		}, "nobody can tell"},
+		}, "it can't be determined"},
 		"another disk":         {func(b *bed) { b.cfg.Identity[0]++ }, "has been replaced"},
 		"another release":      {func(b *bed) { b.cfg.RegionBytes = 1 << 20 }, "another release"},
 		"a new disk":           {func(b *bed) { b.cfg.Doubt = "it is new" }, "it is new"},

@@ -135,7 +135,7 @@ func (c *Core) step(e Event) []Action {
 		if c.state == Primary || c.state == Activating {
 			return []Action{Note{Kind: "not-abandoned", Text: "the guest runs here"}}
 		}
-		return c.end(EndDone, "abandoned by order")
+		return c.end(EndDone, "abandoned on request")
 	case Failed:
 		return c.end(EndFailed, e.Err)
 	}

@@ -41,7 +41,7 @@ func (c *Core) opened(e Opened) []Action {
 	}
 	if e.Resume {
 		if !c.img.touched || c.img.from != e.Primary || c.img.acked == 0 {
-			r := Refuse{Conn: e.Conn, Why: "there is no image of this primary to go on from", Blank: true}
+			r := Refuse{Conn: e.Conn, Why: "there is no image of this primary to continue from", Blank: true}
 			return append(out, r)
 		}
 		out = c.dropStream("replaced by a newer stream of the same primary")
@@ -50,7 +50,7 @@ func (c *Core) opened(e Opened) []Action {
 	}
 	switch {
 	case c.a.Mode == pact.Protected:
-		return refuse("protected: only a stream that goes on after epoch %d is accepted", c.img.acked)
+		return refuse("protected: only a stream that continues after epoch %d is accepted", c.img.acked)
 	case c.a.CurrentDisk.Host == c.self.Host:
 		return refuse("this host's disk is the current one until the primary has marked its own: try again")
 	}

@@ -26,7 +26,7 @@ type Copy struct {
 func NewCopy(of *io.SectionReader) (*Copy, error) {
 	mem, err := unix.Mmap(-1, 0, int(of.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
-		return nil, fmt.Errorf("make room for a copy of the guest's memory: %w", err)
+		return nil, fmt.Errorf("allocate a copy of the guest's memory: %w", err)
 	}
 	_ = unix.Madvise(mem, unix.MADV_NOHUGEPAGE) // a kernel that refuses has none
 	return &Copy{of, mem}, nil

@@ -6,7 +6,7 @@ import (
 )
 
 // ErrFull ends a fork that has written too much.
-var ErrFull = errors.New("the fork has written more to its disks than it has room for: give it more room")
+var ErrFull = errors.New("the fork's disk writes exceed its buffer: raise --room")
 
 // Disk is a disk of a fork: the replica's as of the moment, under an overlay with the fork's own writes. It is a vmm.BlockFile. An access that fails
 // ends the fork.

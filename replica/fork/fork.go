@@ -14,8 +14,8 @@ import (
 
 var (
 	// ErrOriginGone says that the replica's process has ended, or has not taken the order.
-	ErrOriginGone = errors.New("the replica's process does not answer any more")
-	errNonsense   = errors.New("the replica's process says what this program does not understand")
+	ErrOriginGone = errors.New("the replica's process is no longer responding")
+	errNonsense   = errors.New("the replica's process sent an invalid message")
 )
 
 // Fork is a replica as of one epoch, for another process. Its methods are safe from any goroutine.

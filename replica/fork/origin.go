@@ -27,7 +27,7 @@ const (
 
 // Why a fork is dropped.
 var (
-	ErrNoRoom  = errors.New("the guest has overwritten more than the fork has room to keep: give it more room")
+	ErrNoRoom  = errors.New("the guest has overwritten more data than the fork's buffer holds: raise --room")
 	errTooBusy = fmt.Errorf("the guest has changed more than %d MiB of its memory in one epoch, and is not made to wait until that is kept", epochPagesMax*unit>>20)
 	errGone    = errors.New("the fork has ended")
 )

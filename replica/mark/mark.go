@@ -119,7 +119,7 @@ func (m Mark) MayStart(order State) error {
 	case m.State == Inconsistent && order == Inconsistent:
 		return nil
 	}
-	return fmt.Errorf("%w: it is %s since term %d (its own marker: term %d, epoch %d); only an operator's order that names the loss may start from it",
+	return fmt.Errorf("%w: it is %s since term %d (its own marker: term %d, epoch %d); starting from it requires --accept-loss",
 		ErrForbidden, m.State, m.Since, m.Term, m.Epoch)
 }
 

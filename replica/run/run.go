@@ -466,7 +466,7 @@ func (r *Runner) Take(id core.RunID) (Moment, error) {
 		err = r.follow()
 	}
 	if err != nil {
-		return Moment{}, fmt.Errorf("go on from what the replica has run: %w", err)
+		return Moment{}, fmt.Errorf("continue from what the replica has run: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,9 +33,9 @@ var (
 	// ErrBackupRuns says that the disks are being copied already.
 	ErrBackupRuns = errors.New("the guest's disks are being backed up already")
 	// ErrNotWhole says that a copy is being overwritten: its blocks are of different moments.
-	ErrNotWhole = errors.New("this host's copy of the guest's disks is being filled: back up the other one, or wait until the guest is protected")
+	ErrNotWhole = errors.New("this host's copy of the guest's disks is synchronizing: back up the other one, or wait until the guest is protected")
 	// ErrTooBusy says that a backup never came to an end.
-	ErrTooBusy = errors.New("the guest writes faster than the backup takes it: use quicker storage for the backup, or a quieter hour")
+	ErrTooBusy = errors.New("the guest writes faster than the backup can copy: use faster backup storage, or retry when the guest is less busy")
 )
 
 // Target takes the copy of a disk.
@@ -171,7 +171,7 @@ func (b *backup) everything(tell func(done, all int64)) error {
 		}
 		size := b.sizes[i]
 		if err := b.to[i].Truncate(size); err != nil {
-			return fmt.Errorf("make room for the backup of disk %d: %w", i, err)
+			return fmt.Errorf("allocate the backup of disk %d: %w", i, err)
 		}
 		for at := int64(0); at < size; {
 			next := min(d.NextData(at), size) &^ (backupUnit - 1)

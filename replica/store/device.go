@@ -25,7 +25,7 @@ func claim(ctx context.Context, d *blockdev.Device) (f *os.File, err error) {
 		return err
 	}, unix.EBUSY)
 	if errors.Is(err, unix.EBUSY) {
-		return nil, fmt.Errorf("%w: another process has the device for itself, and must exit first (`fuser -v %s` names it)", ErrBusy, plain.Shell(d.Node()))
+		return nil, fmt.Errorf("%w: another process has opened the device exclusively, and must exit first (`fuser -v %s` names it)", ErrBusy, plain.Shell(d.Node()))
 	}
 	return f, err
 }

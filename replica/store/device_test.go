@@ -123,9 +123,9 @@ func TestDevicesThatAreRefused(t *testing.T) {
 	if err := os.WriteFile(cfg.Disks[0].Path, make([]byte, diskBytes), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refuse(t, cfg, "is no block device")
+	refuse(t, cfg, "is not a block device")
 	onDevice(t, cfg, "/dev/pollux-is-not-there")
-	refuse(t, cfg, "and nothing is there")
+	refuse(t, cfg, "which does not exist")
 
 	onDevice(t, cfg, first)
 	large := cfg

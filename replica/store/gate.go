@@ -17,7 +17,7 @@ const chunkBits = 14
 const gateTime = 500 * time.Millisecond
 
 // errLate says that the gate had to be opened before all was done.
-var errLate = errors.New("a disk of the guest does not answer")
+var errLate = errors.New("a disk of the guest is not responding")
 
 // gate is passed by all writes to a guest's disks. Whoever copies the disks learns what was written meanwhile, and can have writes wait for a
 // moment. Its zero value is open.

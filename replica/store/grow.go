@@ -47,7 +47,7 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 			err = d.File.Sync()
 		}
 		if err != nil {
-			return fmt.Errorf("make disk %s %d bytes long: %w", d.Name(), to[i], err)
+			return fmt.Errorf("resize disk %s to %d bytes: %w", d.Name(), to[i], err)
 		}
 	}
 	if err := s.layRecord(disks, to); err != nil {

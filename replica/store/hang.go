@@ -13,7 +13,7 @@ import (
 
 // ErrHung says that a disk or the journal does not answer. Until it does, nobody can tell what is on it, and
 // neither can its file be closed.
-var ErrHung = errors.New("the disk does not answer")
+var ErrHung = errors.New("the disk is not responding")
 
 // DefaultHangLimit is how long one operation on a disk may take. It is far above what a busy disk needs, and bounds how
 // long a host whose disk hangs counts as one that could take over.

@@ -69,7 +69,7 @@ func (d *Disk) injected(op string, off, n int64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s %s: %w (by an operator's order)", op, d.Name(), errno)
+	return fmt.Errorf("%s %s: %w (injected by an operator)", op, d.Name(), errno)
 }
 
 // hits reports that a read meets a bad block. A write makes blocks good.

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoRoom says that a replica takes no more epochs, because its disks can't grow. The primary goes on alone.
-var ErrNoRoom = errors.New("the disks of the guest's copy have no room")
+var ErrNoRoom = errors.New("the guest's disk copy is out of disk space")
 
 const (
 	// roomEvery is how often a write that found no room is tried again.

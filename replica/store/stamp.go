@@ -21,7 +21,7 @@ func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
 		}
 		var err error
 		if stamps[i], err = d.stamp(goOn); err != nil {
-			return nil, fmt.Errorf("look at disk %s: %w", d.Name(), err)
+			return nil, fmt.Errorf("inspect disk %s: %w", d.Name(), err)
 		}
 	}
 	return stamps, nil

@@ -162,7 +162,7 @@ func (s *Store) readMark(d *Disk) (m mark.Mark, known bool, err error) {
 			return m, false, err
 		}
 	case !known && d.device != nil:
-		return m, false, fmt.Errorf("%w. So nobody knows whether the copy is on %s, to which %s leads: if it is, remove the mark", err, d.device.Node(), d.Name())
+		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the mark", err, d.device.Node(), d.Name())
 	}
 	if d.Created && m.State != mark.None {
 		// The mark speaks of a file that is gone. What is there now is empty.
@@ -183,7 +183,7 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	s.jfile = f
 	// Reserved space must not run out because the file system has.
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil && err != unix.EOPNOTSUPP {
-		return nil, fmt.Errorf("allocate %d bytes for the disk journal %s (make room, or set journal_bytes lower): %w", size, cfg.Journal, err)
+		return nil, fmt.Errorf("allocate %d bytes for the disk journal %s (free up disk space, or set journal_bytes lower): %w", size, cfg.Journal, err)
 	}
 	if err := f.Sync(); err != nil {
 		return nil, fmt.Errorf("make the disk journal durable: %w", err)

@@ -239,7 +239,7 @@ func (m Moment) differs(want Moment) string {
 
 func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: its file is cut off", ErrUnusable)
+		return fmt.Errorf("%w: its file is truncated", ErrUnusable)
 	}
 	return fmt.Errorf("%w: its file is damaged: %w", ErrUnusable, err)
 }

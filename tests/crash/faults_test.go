@@ -297,7 +297,7 @@ func TestEventLogOnAFailingDisk(t *testing.T) {
 		says  string
 		heals bool // goes on without a restart
 	}{
-		{shim.Write, syscall.ENOSPC, "make room", true},
+		{shim.Write, syscall.ENOSPC, "free up disk space", true},
 		{shim.Write, syscall.EIO, "check the disk", true},
 		{shim.Sync, syscall.EIO, "the disk failed", false},
 	} {

@@ -171,7 +171,7 @@ func TestConfigurationsThatCantBeUsed(t *testing.T) {
 		"unknown table":       {goodConfig + "[fancy]\nx = 1\n", []string{"fancy"}},
 		"number for a text":   {strings.Replace(goodConfig, `"a"`, "7", 1), []string{"line 1", `"name"`}},
 		"text for a table":    {goodConfig + "timeouts = \"long\"\n", []string{"line 7", "timeouts"}},
-		"no duration":         {goodConfig + "[timeouts]\nsilence = \"long\"\n", []string{"line 8", "silence", "300ms"}},
+		"not a duration":      {goodConfig + "[timeouts]\nsilence = \"long\"\n", []string{"line 8", "silence", "300ms"}},
 		"no TOML":             {"name: a\n", []string{"line 1"}},
 		"binary":              {string(noise(2000)), []string{"line 1"}},
 		"name twice":          {goodConfig + "name = \"b\"\n", []string{"line 7", "name"}},
@@ -232,7 +232,7 @@ func TestDaemonsThatCantStart(t *testing.T) {
 
 	// One without the network for its checkpoints can hold no guest, but its vote counts.
 	mute := founded(newSite(t, "a").with(t, "replication_address", "192.0.2.1"))
-	if words := mute.start(t, healthy, pollux, "host", "--config", mute.config).words(); !strings.Contains(words, "replication_address 192.0.2.1 is not an address of this machine") {
+	if words := mute.start(t, healthy, pollux, "host", "--config", mute.config).words(); !strings.Contains(words, "replication_address 192.0.2.1 is not a local address") {
 		t.Errorf("it only says %s", words)
 	}
 
@@ -253,12 +253,12 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 	join := func(s *site, token string) ending {
 		return run(t, token, pollux, "join", "--config", s.config, "--token-file", "-")
 	}
-	const haveNew = "wrong, used up or expired; have a new one issued"
+	const haveNew = "wrong, used up or expired; issue a new one"
 
-	join(b, "hello").refused(t, 1, "no join token", "pollux1.")
-	join(b, string(noise(1000))).refused(t, 1, "no join token")
+	join(b, "hello").refused(t, 1, "invalid join token", "pollux1.")
+	join(b, string(noise(1000))).refused(t, 1, "invalid join token")
 	token := strings.TrimSpace(issue("b"))
-	join(b, token[:len(token)/2]).refused(t, 1, "no join token", "missing or changed")
+	join(b, token[:len(token)/2]).refused(t, 1, "invalid join token", "incomplete or was modified")
 	change := func(at int, address string) string {
 		raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(token, "pollux1."))
 		if err != nil {
@@ -275,7 +275,7 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 	join(b, change(40, "")).refused(t, 1, haveNew)
 	join(b, change(0, "")).refused(t, 1, "does not belong to the cluster of the token")
 	join(b, change(-1, b.address+":7700")).refused(t, 1, "connection refused", "systemctl status pollux")
-	join(b, change(-1, "somewhere")).refused(t, 1, "missing or changed")
+	join(b, change(-1, "somewhere")).refused(t, 1, "incomplete or was modified")
 
 	// Somebody else's token is used up by the attempt.
 	join(newSite(t, "q"), token).refused(t, 1, `issued for "b"`, `called "q"`, "new one")
@@ -292,14 +292,14 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 
 	run(t, "", pollux, "--socket", a.socket, "token", "A_B").refused(t, 2, "A_B", "lower-case")
 	run(t, "", pollux, "--socket", a.socket, "token", "a").refused(t, 9, "a is this host")
-	run(t, "", pollux, "--socket", b.socket, "status").refused(t, 10, "does not answer", "systemctl start pollux")
+	run(t, "", pollux, "--socket", b.socket, "status").refused(t, 10, "is not responding", "systemctl start pollux")
 
 	// Nobody takes the place of a member that lives. Once it is out it says so, and begins no cluster of its own.
 	there := b.start(t, healthy, pollux, "host", "--config", b.config)
 	run(t, "", pollux, "--socket", a.socket, "token", "b").refused(t, 9, "b is a member and answers", "pollux member remove b")
 	run(t, "", pollux, "--socket", a.socket, "member", "revoke", "b", "--yes").done(t)
 	b.await(t, there, func(st *console.ClusterStatus) bool { return st.Apart != "" })
-	if out := run(t, "", pollux, "--socket", b.socket, "status").done(t); !strings.Contains(out, "b TAKES NO PART IN IT") || !strings.Contains(out, "pollux token b --role host") {
+	if out := run(t, "", pollux, "--socket", b.socket, "status").done(t); !strings.Contains(out, "b IS NOT PARTICIPATING") || !strings.Contains(out, "pollux token b --role host") {
 		t.Errorf("b says %s", out)
 	}
 	if e := run(t, "", pollux, "--socket", b.socket, "status", "--check"); e.code != 4 {
@@ -325,7 +325,7 @@ func TestStateThatCantBeWritten(t *testing.T) {
 		in(asNobody, command).refused(t, 1, s.state, "permission denied", "run it as root")
 		in(readOnly(s.state), command).refused(t, 1, s.state, "read-only", "can be written")
 	}
-	in(tiny(s.state, "8k"), "init").refused(t, 1, s.state, "no space left", "make room")
+	in(tiny(s.state, "8k"), "init").refused(t, 1, s.state, "no space left", "free up disk space")
 	// What was begun there is no obstacle once there is room.
 	run(t, "", "unshare", "-m", "sh", "-c", `mount -t tmpfs -o size=8k none "$0" && ! "$1" init --config "$2" && mount -o remount,size=1m "$0" && "$1" init --config "$2"`,
 		s.state, pollux, s.config).done(t)

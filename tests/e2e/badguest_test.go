@@ -79,8 +79,8 @@ func TestGuestsThatCantRun(t *testing.T) {
 		"ELF cut off in its code":        {k("elf", image[:len(image)/2]), 1, []string{"truncated", "copy it again"}},
 		"bzImage cut off in its header":  {k("bz", bzImage()[:600]), 1, []string{"truncated", "copy it again"}},
 		"bzImage cut off in its code":    {k("bz", bzImage()), 1, []string{"truncated", "copy it again"}},
-		"no such builtin":                {[]string{"--kernel", "builtin:linux"}, 2, []string{"there is only builtin:ledger"}},
-		"no kernel":                      {nil, 2, []string{"--kernel is needed"}},
+		"no such builtin":                {[]string{"--kernel", "builtin:linux"}, 2, []string{"the only built-in kernel is builtin:ledger"}},
+		"no kernel":                      {nil, 2, []string{"--kernel is required"}},
 		"disk is missing":                {d(dir + "/none"), 1, []string{"does not exist", "truncate -s"}},
 		"disk is empty":                  {d(sized("d0", 0)), 1, []string{"too small", "512"}},
 		"disk is no multiple of sectors": {d(sized("d1", 1000)), 1, []string{"not a multiple of 512", "qemu-img convert"}},
@@ -122,9 +122,9 @@ func TestNoKVM(t *testing.T) {
 		where []string
 		say   []string
 	}{
-		"no permission": {asNobody, []string{"/dev/kvm", "permission denied", "group kvm"}},
-		"no device":     {noDevices, []string{"/dev/kvm", "no such file", "firmware", "kvm_intel"}},
-		"another thing": {notKVM, []string{"/dev/kvm", "does not answer as KVM does"}},
+		"permission denied": {asNobody, []string{"/dev/kvm", "permission denied", "group kvm"}},
+		"no device":         {noDevices, []string{"/dev/kvm", "no such file", "firmware", "kvm_intel"}},
+		"another thing":     {notKVM, []string{"/dev/kvm", "is not a KVM device"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, "", append(tc.where, pollux, "vm", "run", "--kernel", "builtin:ledger")...).refused(t, 1, tc.say...)

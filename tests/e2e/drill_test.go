@@ -53,7 +53,7 @@ func TestDrills(t *testing.T) {
 	d.configure()
 	defer d.count()()
 
-	d.brokenOff("the daemon of that host has ended", func() error {
+	d.brokenOff("the daemon of that host has stopped", func() error {
 		fork := d.forks()[0]
 		if devices, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", fork.PID)); err != nil || !strings.Contains(string(devices), "card0:") || strings.Contains(string(devices), "br0") {
 			t.Errorf("the fork's network has\n%s%v", devices, err)
@@ -83,7 +83,7 @@ func TestDrills(t *testing.T) {
 	if out, err := d.command("--probe", "command:power-off"); !exits(err, 12) || !strings.Contains(out, "the guest has stopped") {
 		t.Errorf("a drill in which the guest powers off: %v\n%s", err, out)
 	}
-	d.brokenOff("has stopped it", func() error {
+	d.brokenOff("stopped it", func() error {
 		if out, err := d.command("--probe", "tcp:6379"); !exits(err, 9) || !strings.Contains(out, "one drill at a time") {
 			t.Errorf("a second drill: %v\n%s", err, out)
 		}
@@ -108,14 +108,14 @@ func TestDrills(t *testing.T) {
 		g, err := d.Node("w").Client().Guest(t.Context(), d.guest.Name)
 		return err == nil && g.Term > d.guest.Term && g.State == d.guest.State
 	})
-	d.brokenOff("takes the guest over", func() error {
+	d.brokenOff("is failing over to this host", func() error {
 		d.Ignore(d.guest.Primary, true)
 		return d.Node(d.guest.Primary).PowerOff()
 	})
 	d.countsOn()
 	d.holds("key", "later")
 	d.holds("of-the-drill", "")
-	if out, err := d.command("--probe", "tcp:6379"); !exits(err, 5) || !strings.Contains(out, "a drill is made of its replica") {
+	if out, err := d.command("--probe", "tcp:6379"); !exits(err, 5) || !strings.Contains(out, "a drill needs its replica") {
 		t.Errorf("a drill of a guest without a replica: %v\n%s", err, out)
 	}
 	d.await("an event for each drill", func() bool {
@@ -224,7 +224,7 @@ func (d *drilling) ownMoment() {
 
 // planned gives the guest a plan like its last drill, and takes it away again. All members tell of both.
 func (d *drilling) planned() {
-	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); the next one is due"}, {"off", "passed with epoch"}} {
+	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); The next review is due"}, {"off", "passed with epoch"}} {
 		if _, err := d.replica.Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--schedule", c.schedule, "--zone", "UTC"); err != nil {
 			d.t.Fatal(err)
 		}

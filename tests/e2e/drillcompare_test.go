@@ -28,12 +28,12 @@ func (d *drilling) compares() {
 		}
 	}
 
-	if c := d.compared("4m", "LEDGER.TIME"); c.Outcome != link.Different || c.Reason != "port 6379: the content of an answer" {
+	if c := d.compared("4m", "LEDGER.TIME"); c.Outcome != link.Different || c.Reason != "port 6379: the content of a response" {
 		d.t.Errorf("a client that asks for the time in microseconds: %+v", c)
 	}
 	d.await("the difference in the guest's status", func() bool {
 		out, _ := d.replica.Command(d.t.Context(), "", "guest", "status", d.guest.Name)
-		return strings.Contains(out, "then they differed at port 6379: the content of an answer")
+		return strings.Contains(out, "then they differed at port 6379: the content of a response")
 	})
 
 	d.comparisons++
@@ -52,7 +52,7 @@ func (d *drilling) compares() {
 	if _, err := d.Node("w").Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--stop"); err != nil {
 		d.t.Fatal(err)
 	}
-	if ordered.Wait(); err != nil || !strings.Contains(out, "ended without a difference") || !strings.Contains(out, "has stopped it") {
+	if ordered.Wait(); err != nil || !strings.Contains(out, "ended without a difference") || !strings.Contains(out, "stopped it") {
 		d.t.Errorf("a drill that is stopped while it compares: %v\n%s", err, out)
 	}
 }

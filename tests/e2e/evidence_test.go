@@ -138,16 +138,16 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	offline := func(args ...string) ending {
 		return run(t, "", append([]string{testbed.Program, "--socket", filepath.Join(office, "none"), "evidence", "--archive", archive, "--keys", keys}, args...)...)
 	}
-	if page := offline(was.Name, "-o", "html").done(t); !strings.Contains(page, proven) || !strings.Contains(page, "proven with your keys") || !strings.Contains(page, "The witness w has") {
+	if page := offline(was.Name, "-o", "html").done(t); !strings.Contains(page, proven) || !strings.Contains(page, "verified with your keys") || !strings.Contains(page, "The witness w recorded") {
 		t.Errorf("of the archive: %s", page)
 	}
 	offline(was.Name, "--for", "another visit").refused(t, 1, "NOT PROVEN")
-	offline(was.Name, "--term", "999").refused(t, 1, "has begun term 999")
+	offline(was.Name, "--term", "999").refused(t, 1, "started term 999")
 
 	if err := stage.Node(was.Primary).KillDaemon(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if page := says(was.Primary+" does not answer. Its records are from the copy on w", "evidence", was.Name); !strings.Contains(page, proven) {
+	if page := says(was.Primary+" is not responding. Its records are from the copy on w", "evidence", was.Name); !strings.Contains(page, proven) {
 		t.Errorf("of the copy: %s", page)
 	}
 }

@@ -50,24 +50,24 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 	}
 	x.ownMoment()
 	x.killed()
-	x.endsWith("stopped by order", func() {
+	x.endsWith("cancelled by a user", func() {
 		if out, err := x.command("--probe", "tcp:6379"); err == nil || !strings.Contains(out, "are being exported") {
 			t.Errorf("a drill during an export: %v\n%s", err, out)
 		}
 		x.must(x.Node("w").Command(t.Context(), "", "guest", "export", g.Name, "--stop"))
 	})
-	x.endsWith("more than the fork has room", func() {
+	x.endsWith("more data than the fork's buffer holds: raise --room", func() {
 		for i := range 40 {
 			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
 		}
 	}, "--room", "1M")
-	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "its time is over") {
+	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "it timed out") {
 		t.Errorf("an export that nobody ends: %v", err)
 	}
 	if now, err := x.Fresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
 		t.Errorf("exports have cost the guest its protection: %+v, %v", now, err)
 	}
-	x.endsWith("takes the guest over", func() {
+	x.endsWith("is failing over to this host", func() {
 		x.Ignore(g.Primary, true)
 		x.must("", x.Node(g.Primary).PowerOff())
 	})

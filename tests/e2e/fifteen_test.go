@@ -40,7 +40,7 @@ func TestFifteenQuestions(t *testing.T) {
 
 	orders := v.ask(1, "Who did what to the EHR guest last month?", "events --guest ehr --about orders --since 30d",
 		`a +order-outcome +\S+ created ehr on a,b`, `w +order-outcome +ada moved ehr from \w to \w, as a drill`, `vic tried to stop ehr.*, and was refused`,
-		`tried to delete ehr.*, and was refused`, `set what follows a crash of ehr to stop \(it was keep\)`)
+		`tried to delete ehr.*, and was refused`, `set the crash action of ehr to stop \(it was keep\)`)
 	if strings.Contains(orders, "=") {
 		t.Errorf("these are no sentences:\n%s", orders)
 	}
@@ -51,21 +51,21 @@ func TestFifteenQuestions(t *testing.T) {
 	v.ask(2, "From where?", "events --order "+id[1],
 		`w +operator-order +ada ordered to move ehr .*, from `+ip+`\n`, `[ab] +operator-order +ada ordered to move ehr.*, from `+ip+`, through w`, `w +order-outcome +ada moved ehr .*, from `+ip)
 	v.ask(3, "Who tried and failed?", "events --about refused",
-		`a stranger was turned away by w, from `+ip+`.*a wrong token`, `vic tried to stop ehr, from `+ip+`, and was refused: the role of vic is viewer`,
-		`tried to delete ehr.*, at the socket of a.*, and was refused`)
-	v.ask(4, "Was it ever unprotected, how long, and why?", "report", `1 of 1 guest lacked protection`, `Why:\nehr +\w+ +\w`)
-	v.ask(5, "Was the last failover clean?", "evidence ehr", `Takeover of guest ehr from \w to \w, .*: nothing lost`, `The witness w has recorded that entry \d+`)
-	v.ask(6, "How do you know that nothing was lost?", "evidence ehr", `Survivor +\w had acknowledged epoch \d+ last.*(\n .*)*`, `Data lost \(RPO\) +None, by .*(\n .*)*`)
+		`a stranger was denied access by w, from `+ip+`.*a wrong token`, `vic tried to stop ehr, from `+ip+`, and was refused: the role of vic is viewer`,
+		`tried to delete ehr.*, on the local socket of a.*, and was refused`)
+	v.ask(4, "Was it ever unprotected, how long, and why?", "report", `1 of 1 guest ran unprotected`, `Why:\nehr +\w+ +\w`)
+	v.ask(5, "Was the last failover clean?", "evidence ehr", `Takeover of guest ehr from \w to \w, .*: nothing lost`, `The witness w recorded that Raft log entry \d+`)
+	v.ask(6, "How do you know that nothing was lost?", "evidence ehr", `Survivor +\w had last acknowledged epoch \d+.*(\n .*)*`, `Data lost \(RPO\) +None, by .*(\n .*)*`)
 	v.ask(7, "How long did users wait?", "evidence ehr", `Gap \(RTO\) +[\d.]+ m?s from .*(\n .*)*`, `Clients +.*(\n .*)*`)
 	v.ask(8, "Who could have changed this log?", "events seals", `a\.\w+\.events\.1 +written .*B +[1-9]\d* +[bw]`, `b\.\w+\.events\.1 +written .*B +[1-9]\d* +[aw]`, `w\.\w+\.events\.1 +written .*B +[1-9]\d* +[ab]`)
-	v.ask(10, "When was the contingency plan last tested?", "evidence ehr", `The plan for the loss of a host was last tested on .*, by a switchover.*(\n\w.*)*`, `.*switchover \(test\).*ticket 4711.*`)
+	v.ask(10, "When was the contingency plan last tested?", "evidence ehr", `Failover was last tested on .*, by a switchover.*(\n\w.*)*`, `.*switchover \(test\).*ticket 4711.*`)
 
 	v.reviews()
 	v.ask(11, "Who has reviewed the log, and when?", "events --about log",
 		`eve read the events.*, from `+ip, `eve exported the events \(only "of guest ehr.*, from `+ip, `eve reviewed the events through a:\d+,b:\d+,w:\d+, from `+ip+`, and noted "vic will get training"`)
 	v.ask(14, "Who has access, and who gave it?", "events --about users --kind order-outcome",
-		`added a user, ada, as operator, at the socket of a`, `added a user, eve, as auditor`, `added a user, vic, as viewer`)
-	v.ask(15, "Did anybody see patients' data by way of the platform?", "events --guest ehr --about data", `ada looked at the console of ehr, from `+ip)
+		`added a user, ada, as operator, on the local socket of a`, `added a user, eve, as auditor`, `added a user, vic, as viewer`)
+	v.ask(15, "Did anybody see patients' data by way of the platform?", "events --guest ehr --about data", `ada viewed the console of ehr, from `+ip)
 
 	const words = "HHS visit 4711"
 	archive := filepath.Join(v.Lab.Dir, "visit-4711")
@@ -136,7 +136,7 @@ func (v *visit) aDayPasses() {
 			v.t.Fatalf("it was not refused: %s", out)
 		}
 	}
-	v.until(func() (string, error) { _, err := v.as("max", "status"); return fmt.Sprint(err), nil }, "the token is not good")
+	v.until(func() (string, error) { _, err := v.as("max", "status"); return fmt.Sprint(err), nil }, "invalid token")
 	refused(v.as("vic", "guest", "stop", "ehr"))
 	refused(v.root("guest", "delete", "ehr", "--yes"))
 	v.looksAtTheConsole("ada")
@@ -183,7 +183,7 @@ func (v *visit) loseThePrimary() string {
 func (v *visit) reviews() {
 	month := v.file("ehr.jsonl")
 	v.must(v.as("eve", "events", "--guest", "ehr", "--since", "30d", "-o", "json", "--to", month))
-	v.matches(v.must(v.root("events", "verify", month)), `is a selection \(of guest ehr, since `)
+	v.matches(v.must(v.root("events", "verify", month)), `is a filtered export \(of guest ehr, since `)
 	all := v.file("all.jsonl")
 	v.must(v.root("events", "-o", "json", "--to", all))
 	v.matches(v.must(v.root("events", "verify", all)), `is whole: .* the log of a .* the log of b .* the log of w `)
@@ -194,12 +194,12 @@ func (v *visit) reviews() {
 	v.must(v.root("user", "remove", "vic")) // which she has not seen
 	v.must(v.as("eve", "events", "reviewed", through, "--note", "vic will get training", "--next", "1s"))
 	alarms := func() (string, error) { return v.root("alarm", "list") }
-	v.until(alarms, "nobody has reviewed the events since")
+	v.until(alarms, "the events have not been reviewed since")
 	if next := v.until(func() (string, error) { return v.as("eve", "events", "--since-last-review") }, "remove the user vic", "since the review by user:eve"); strings.Contains(next, "ada moved") {
 		v.t.Errorf("what was reviewed comes again:\n%s", next)
 	}
 	v.must(v.as("eve", "events", "reviewed", "--next", "7d"))
-	v.await("the alarm ends", func() bool { return !strings.Contains(v.must(alarms()), "nobody has reviewed") })
+	v.await("the alarm ends", func() bool { return !strings.Contains(v.must(alarms()), "have not been reviewed") })
 }
 
 // ask has the auditor put a question until its answer has all that is wanted: records follow a moment after what they tell of.

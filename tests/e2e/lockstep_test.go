@@ -74,14 +74,16 @@ func TestLockstep(t *testing.T) {
 	ctx := t.Context()
 	stage := newStageWith(t, demo.Options{Mode: pact.Lockstep, Silence: 2 * time.Second})
 	c := &counter{Stage: stage, t: t, conn: connect(t, stage)}
-	c.until("a trial has failed", true, func(p *link.Status) bool { return strings.Contains(p.Lockstep.Why, "different answers") })
-	c.says("It has checkpoints now", "What differed first: port 6379")
+	c.until("a trial has failed", true, func(p *link.Status) bool {
+		return strings.Contains(p.Lockstep.Why, "responses of primary and replica differ")
+	})
+	c.says("It uses checkpoints now", "First difference: port 6379")
 
 	if err := stage.SetMode(ctx, pact.AlwaysLockstep); err != nil {
 		t.Fatal(err)
 	}
 	c.agrees()
-	c.says("It is in lockstep now", "Its second copy takes")
+	c.says("It is in lockstep now", "Its replica uses")
 	if err := stage.Switchover(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -66,7 +66,7 @@ func TestMemoryErrors(t *testing.T) {
 		serves()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		if err := stage.Await(ctx, "the page was healed", func(p *link.Status) bool { return p.Heals > healed || p.Resent > 0 && args[0] == "--host" }); err != nil {
+		if err := stage.Await(ctx, "the page was repaired", func(p *link.Status) bool { return p.Heals > healed || p.Resent > 0 && args[0] == "--host" }); err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}
 		if args[0] != "--host" {

@@ -273,7 +273,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	}
 	restart(func() error { return unix.Mount("none", guests, "tmpfs", 0, "size=272M,mode=700") }) // the journal takes 256
 	term := m.protectedBy("a", "b").Term
-	if err := m.hosts("a,c")(); err == nil || !strings.Contains(err.Error(), "was given up: c has no room") {
+	if err := m.hosts("a,c")(); err == nil || !strings.Contains(err.Error(), "was abandoned: c lacks capacity") {
 		t.Errorf("the order ends with %v", err)
 	}
 	nothingLeft("a", "b")
@@ -282,7 +282,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	t.Log("it is called off")
 	slow()
 	begin()
-	if out := m.run("status"); !strings.Contains(out, "its replica moves from b to c: ") || !strings.Contains(out, "% of the disks are copied ahead") {
+	if out := m.run("status"); !strings.Contains(out, "its replica is moving from b to c: ") || !strings.Contains(out, "% of the disks are copied") {
 		t.Errorf("the status says\n%s", out)
 	}
 	m.run("guest", "hosts", demo.GuestName, "a,b")

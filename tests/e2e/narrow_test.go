@@ -27,7 +27,7 @@ func TestAWayThatTakesSmallPackets(t *testing.T) {
 	client := console.NewClient(a.Config.Socket())
 	for {
 		s, err := client.Status(ctx)
-		if err == nil && strings.Contains(strings.Join(s.Troubles, "\n"), "packets of more than 1404 bytes vanish on the way to ") && s.Quorum.Reachable == 3 {
+		if err == nil && strings.Contains(strings.Join(s.Troubles, "\n"), "packets larger than 1404 bytes are dropped on the path to ") && s.Quorum.Reachable == 3 {
 			return
 		}
 		select {

@@ -41,12 +41,12 @@ func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 		ordered <- err
 	}()
 	err := stage.Await(t.Context(), "the guest is asked", func(s *link.Status) bool {
-		return s.Plugging != nil && slices.Equal(s.Plugging.Held, []string{"disk 1", "network card 1"}) && strings.Contains(s.Detail, "let go of disk 1")
+		return s.Plugging != nil && slices.Equal(s.Plugging.Held, []string{"disk 1", "network card 1"}) && strings.Contains(s.Detail, "released disk 1")
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := w.Command(t.Context(), "", "guest", "show", g.Name); err != nil || !strings.Contains(out, "waits for hot plug: disk 1 is removed, network card 1 is removed\n") {
+	if out, err := w.Command(t.Context(), "", "guest", "show", g.Name); err != nil || !strings.Contains(out, "pending hot plug: disk 1 is removed, network card 1 is removed\n") {
 		t.Errorf("what waits: %v\n%s", err, out)
 	}
 	if out, err := w.Command(t.Context(), "", "guest", "reset", g.Name, "--yes"); err != nil {

@@ -79,7 +79,7 @@ func (s *sleeper) goesBack(replica string) {
 	}
 	last := s.ask("LEDGER.TIME").Number
 	s.must("", "stop", "--force", "--yes")
-	s.snapshot(false, "only a guest that runs", "create", "x", "--memory")
+	s.snapshot(false, "needs a running guest", "create", "x", "--memory")
 	s.must("", "set", "--cpus", "2")
 	s.snapshot(false, "has changed since: number of processors", "revert", n.Name, "--yes")
 	s.snapshot(true, "gets the disks of", "revert", n.Name, "--disks-only", "--dry-run")
@@ -90,7 +90,7 @@ func (s *sleeper) goesBack(replica string) {
 	if err := os.RemoveAll(filepath.Dir(blocks)); err != nil || os.MkdirAll(blocks, 0o700) != nil {
 		t.Fatal(err)
 	}
-	s.snapshot(true, "the disks and the memory", "revert", n.Name, "--yes", "--start", "--no-wait")
+	s.snapshot(true, "the disks and memory", "revert", n.Name, "--yes", "--start", "--no-wait")
 	s.await("the revert was stuck", func(g *console.Guest) bool {
 		return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
 	})
@@ -167,7 +167,7 @@ func (s *sleeper) goesBackAlone(host string) {
 		t.Fatal(err)
 	}
 
-	s.snapshot(true, "the disks and the memory", "revert", n.Name, "--yes")
+	s.snapshot(true, "the disks and memory", "revert", n.Name, "--yes")
 	s.must("primary "+host, "resume")
 	s.conn = kept.conn
 	s.knows(n.Name)

@@ -87,7 +87,7 @@ func TestOutOfMemory(t *testing.T) {
 	t.Logf("%d writes, all there", count)
 	var status console.ClusterStatus
 	for !slices.ContainsFunc(status.Alarms, func(a string) bool {
-		return strings.Contains(a, g.Primary+": ") && strings.Contains(a, "for want of memory")
+		return strings.Contains(a, g.Primary+": ") && strings.Contains(a, "OOM killer")
 	}) {
 		if ctx.Err() != nil {
 			t.Fatalf("no alarm tells of it: %q", status.Alarms)
@@ -105,7 +105,7 @@ func TestOutOfMemory(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if !strings.Contains(out, "a data-plane process has ended") || !strings.Contains(out, "for want of memory") {
+	if !strings.Contains(out, "a data-plane process has ended") || !strings.Contains(out, "OOM killer") {
 		t.Errorf("the event log does not say why:\n%s", out)
 	}
 }

@@ -260,7 +260,7 @@ func TestSuspend(t *testing.T) {
 	t.Log("without a replica it is suspended on its one host, if there is room, and keeps its memory when that runs out after all")
 	s.learn("four")
 	room(g.Spec.MemoryBytes / 2)
-	s.refused("make room there", "suspend")
+	s.refused("free up disk space there", "suspend")
 	s.knows("four")
 	room(2 * g.Spec.MemoryBytes)
 	pid := s.await("the guest ran alone", func(g *console.Guest) bool { return g.State == "solo" && len(g.Processes) == 1 }).Processes[0].PID

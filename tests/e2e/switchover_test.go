@@ -29,7 +29,7 @@ func TestSwitchoverToDaemonThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	var e *console.Error
-	if !errors.As(refusal, &e) || e.Code != console.CodeUnavailable || !strings.Contains(e.Message, guest.Replica+" does not answer") {
+	if !errors.As(refusal, &e) || e.Code != console.CodeUnavailable || !strings.Contains(e.Message, guest.Replica+" is not responding") {
 		t.Errorf("the switchover: %v", refusal)
 	}
 	if err := stage.Switchover(t.Context()); err != nil {

@@ -64,7 +64,7 @@ func TestUpkeep(t *testing.T) {
 			plugIn(t, stage, g)
 			holds("with a larger disk and a new one", value)
 		}
-		if out := run("guest", "backup", g.Name, "--to", dir); strings.Contains(out, "the whole disk") != (n == 0) {
+		if out := run("guest", "backup", g.Name, "--to", dir); strings.Contains(out, "full backup") != (n == 0) {
 			t.Errorf("backup %d: %s", n+1, out)
 		}
 	}

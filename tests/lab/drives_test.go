@@ -192,7 +192,7 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 		t.Helper()
 		s.until(ctx, what, time.Second, func() (bool, error) { // the other host is asked first, and may be too busy to answer in time
 			_, err := s.c.Pollux(ctx, a, append([]string{"guest"}, args...)...)
-			if err != nil && !strings.Contains(err.Error(), "whether it can give the guest that") {
+			if err != nil && !strings.Contains(err.Error(), "check the resources of") {
 				t.Fatalf("%s: %v", what, err)
 			}
 			return err == nil, err

@@ -59,7 +59,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 		for _, a := range s.Alarms {
 			alarmed = alarmed || strings.Contains(a, "guest g: ") && strings.Contains(a, "room")
 		}
-		return alarmed && len(s.Guests) == 1 && strings.Contains(s.Guests[0].Detail, "waits for room")
+		return alarmed && len(s.Guests) == 1 && strings.Contains(s.Guests[0].Detail, "waiting for disk space")
 	}
 	for _, h := range s.l.Hosts() {
 		s.until(ctx, h.Name+" says that the guest waits for room", time.Second, func() (bool, error) {

@@ -58,10 +58,10 @@ func TestOperatorsNight(t *testing.T) {
 	n.repairs(ctx)
 	r.orders("a")
 	r.rests()
-	n.gotMail("It is over: guest ehr is not protected")
+	n.gotMail("Cleared: guest ehr is not protected")
 	n.upgrades(ctx, newer)
 	n.reports(ctx)
-	if report := r.downloads(); !strings.Contains(report, "ehr") || !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, does not answer") {
+	if report := r.downloads(); !strings.Contains(report, "ehr") || !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, is not responding") {
 		t.Errorf("the page's report does not say why the guest was not protected:\n%s", report)
 	}
 	n.judge(ctx)
@@ -129,7 +129,7 @@ func (n *night) wantsMail(ctx context.Context) {
 	n.types(ctx, "w", "pollux alert add email night --to "+nightAddress+" --server "+net.JoinHostPort(desk.Address(Control).String(), "587")+
 		" --user pollux --password-file - --ca /root/mail.pem", "right")
 	n.types(ctx, "w", "pollux alert test night", "")
-	n.gotMail("test of an alert")
+	n.gotMail("test alert")
 	n.types(ctx, "w", "pollux user add ada --role administrator --password-file -", nightLogin)
 }
 
@@ -212,7 +212,7 @@ func (n *night) upgrades(ctx context.Context, deb string) {
 func (n *night) reports(ctx context.Context) {
 	n.Helper()
 	n.types(ctx, "w", "pollux why ehr", "")
-	if report := n.types(ctx, "w", "pollux report", ""); !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, does not answer") {
+	if report := n.types(ctx, "w", "pollux report", ""); !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, is not responding") {
 		n.Error("the report does not say why the guest was not protected")
 	}
 }

@@ -109,7 +109,7 @@ func (r *reader) orders(to string) {
 	r.sees("switched")
 	r.until(r.Context(), "the console is there", time.Second, func() (bool, error) { // its host may be too busy to answer at once
 		r.goes("/guests/ehr/console")
-		return chromedp.Run(r.tab, chromedp.Evaluate[bool]("document.querySelector('h1').innerText === 'The console of ehr'"))
+		return chromedp.Run(r.tab, chromedp.Evaluate[bool]("document.querySelector('h1').innerText === 'Serial console of ehr'"))
 	})
 	r.sees("console")
 }

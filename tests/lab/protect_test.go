@@ -46,7 +46,7 @@ func outlive(t *testing.T, cpus int) {
 	grow := func() error {
 		for {
 			_, err := s.c.Pollux(ctx, a, "guest", "set", "g", "--disk-size", "0=96M")
-			if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "whether it can give the guest that") {
+			if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "check the resources of") {
 				return err
 			}
 		}

@@ -89,7 +89,7 @@ kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT DONE.*interrupted' 
 		t.Errorf("exit code %s: %s", code, r.Summary)
 	}
 	for id, says := range map[string]string{
-		"network.bridge-mtu": "1400 bytes", "disk.flush": "the disk is vda", "clock.time": "2020-02-03", "kvm.device": "the kernel's module is not loaded",
+		"network.bridge-mtu": "1400 bytes", "disk.flush": "the disk is vda", "clock.time": "2020-02-03", "kvm.device": "the kernel module is not loaded",
 	} {
 		if !strings.Contains(failed[id], says) {
 			t.Errorf("%s: %q does not say %q", id, failed[id], says)

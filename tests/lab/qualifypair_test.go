@@ -98,7 +98,7 @@ func TestQualifyAPair(t *testing.T) {
 		{"pair.kvm", "b", "/dev/kvm"},
 		{"pair.clock", "", "the clock of b is 1.0 h ahead of that of a"},
 		{"pair.disk", "b", "(vda) is durable after"},
-		{"takeover.guest", "", "no guest was tried"},
+		{"takeover.guest", "", "no test guest was started"},
 	})
 	warned(r, "pair.link.mtu", "1500 bytes at a, 1400 at b")
 
@@ -119,6 +119,6 @@ func TestQualifyAPair(t *testing.T) {
 	}))
 	qualify("makers", 12, [][3]string{
 		{"pair.cpu", "", "a has a CPU of AuthenticAMD, b one of HygonGenuine"},
-		{"takeover.guest", "", "no guest was tried"},
+		{"takeover.guest", "", "no test guest was started"},
 	}, accept...)
 }

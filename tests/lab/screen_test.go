@@ -159,7 +159,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	o.presses("KeyZ KeyA KeyB")
 	s.must("the plug of a is pulled", a.PowerCut())
 	o.presses("KeyC +ShiftLeft KeyD Digit1 Digit2")
-	says("It has moved to b.")
+	says("The guest moved to b.")
 	o.sees("taken-over", form)
 	o.presses("Enter")
 	o.reads("got: pacs-ZYABCd12;", nil)

@@ -85,7 +85,7 @@ func TestSiteShutsDown(t *testing.T) {
 			left--
 		case <-time.After(300 * time.Millisecond): // to look again
 			st, err := s.c.ClusterStatus(ctx)
-			told = told || err == nil && len(st.Guests) == 1 && strings.Contains(st.Guests[0].Detail, "shuts down: the guest goes to its replica, or ends")
+			told = told || err == nil && len(st.Guests) == 1 && strings.Contains(st.Guests[0].Detail, "is shutting down: the guest moves to its replica, or stops")
 		}
 	}
 	if !told {

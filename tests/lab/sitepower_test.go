@@ -43,14 +43,14 @@ func TestSiteLosesItsPower(t *testing.T) {
 
 	// The replica first, so that the primary's disk is the newer one.
 	told := fails(s, b, a)
-	s.everywhere(ctx, health.Unknown, "have to answer for a decision") // the witness alone
+	s.everywhere(ctx, health.Unknown, "quorum needs") // the witness alone
 	s.must("the primary's host is back", a.PowerOn(ctx))
 	s.everywhere(ctx, health.Down, "pollux guest start g --host a --host-off b --accept-loss", a)
 	s.must("its plug is pulled again", a.PowerCut())
 	s.must("the replica's host is back", b.PowerOn(ctx))
 	s.everywhere(ctx, health.Lost, "pollux guest start g --host b --accept-loss", b)
 	s.c.WitnessOff()
-	s.everywhere(ctx, health.Unknown, "have to answer for a decision", b)
+	s.everywhere(ctx, health.Unknown, "quorum needs", b)
 	s.must("both hosts are back", a.PowerOn(ctx))
 	s.everywhere(ctx, health.Unprotected, "bring the missing voters back", a, b)
 	s.must("the witness is back", s.c.WitnessOn(ctx))

@@ -50,7 +50,7 @@ func TestTakeover(t *testing.T) {
 	s := serve(ctx, t, Options{}, "--hosts", "a,b")
 	s.protected(ctx)
 	s.outlives(ctx, s.l.Host("a"), s.l.Host("b"))
-	s.tells(ctx, s.l.Host("b"), "host a, where guest g ran, was lost, and host b took the guest over")
+	s.tells(ctx, s.l.Host("b"), "host a, where guest g ran, was lost, and the guest failed over to host b")
 	s.judge(ctx)
 }
 

@@ -83,7 +83,7 @@ func acpiTables(cpus, firstSlot int) ([]byte, error) {
 	b := append(append(make([]byte, 0, rsdpRoom+len(s.Tables)), s.RSDP...), make([]byte, rsdpRoom-rsdpSize)...)
 	b = append(b, s.Tables...)
 	if len(b) > acpiEnd-acpiBase {
-		return nil, fmt.Errorf("ACPI tables for %d vCPUs take %d bytes, there is room for %d", cpus, len(b), acpiEnd-acpiBase)
+		return nil, fmt.Errorf("ACPI tables for %d vCPUs take %d bytes; the limit is %d", cpus, len(b), acpiEnd-acpiBase)
 	}
 	return b, nil
 }

@@ -112,8 +112,7 @@ func Check(kernel []byte) (err error) {
 		_, err = parseBzImage(kernel)
 		return err
 	}
-	return fmt.Errorf("%w: it is neither an ELF image nor a Linux bzImage; "+
-		"give the uncompressed vmlinux or the vmlinuz as the distribution installs it in /boot", ErrKernel)
+	return fmt.Errorf("%w: it is neither an ELF image nor a Linux bzImage; specify the uncompressed vmlinux or the vmlinuz as the distribution installs it in /boot", ErrKernel)
 }
 
 func isELF(k []byte) bool { return bytes.HasPrefix(k, []byte("\x7fELF")) }

@@ -65,10 +65,10 @@ func parseBzImage(k []byte) (*setupHeader, error) {
 		return nil, fmt.Errorf("%w: boot protocol %d.%02d; Pollux needs 2.12 (Linux 3.8) or newer", ErrKernel, v>>8, v&0xff)
 	}
 	if le.Uint16(k[hdrXLoadFlags:])&xlfKernel64 == 0 {
-		return nil, fmt.Errorf("%w: it has no 64-bit entry point; give a kernel for x86-64", ErrKernel)
+		return nil, fmt.Errorf("%w: it has no 64-bit entry point; specify a kernel for x86-64", ErrKernel)
 	}
 	if k[hdrLoadFlags]&loadedHigh == 0 {
-		return nil, fmt.Errorf("%w: it is a zImage that loads below 1 MiB; give a bzImage", ErrKernel)
+		return nil, fmt.Errorf("%w: it is a zImage that loads below 1 MiB; specify a bzImage", ErrKernel)
 	}
 	end := hdrMagic + int(k[hdrJumpOffset])
 	if end < hdrEnd || end > hdrMaxEnd || end > len(k) {

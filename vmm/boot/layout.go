@@ -88,7 +88,7 @@ func loadCommon(ram *memory.RAM, p Params, cmdlineMax int) (rsdp uint64, err err
 	}
 	entry, table := Identify(ram, p.CPUs, p.Identity, false)
 	if len(entry)+len(table) > smbiosEnd-smbiosBase {
-		return 0, fmt.Errorf("what the machine says of itself takes %d bytes, there is room for %d", len(table), smbiosEnd-smbiosBase)
+		return 0, fmt.Errorf("the SMBIOS tables take %d bytes; the limit is %d", len(table), smbiosEnd-smbiosBase)
 	}
 	for _, w := range []struct {
 		addr uint64

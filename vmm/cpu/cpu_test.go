@@ -152,8 +152,8 @@ func TestCheckRefuses(t *testing.T) {
 		{"an older CPU", "skylake-sp", "icelake-sp", func(*Host, *Model) {}, "gfni vaes"},
 		{"another place of the keys", "zen3", "zen3", func(h *Host, m *Model) { h.XSAVE[1].Offset = 0x340 }, "keeps XSAVE component 9 at 0x340 (8 bytes), the guest at 0x980"},
 		{"a component", "zen4", "zen4", func(h *Host, m *Model) { h.XSAVE = nil }, "lacks XSAVE component 2"},
-		{"weaknesses", "icelake-sp", "icelake-sp", func(h *Host, m *Model) { h.ArchCaps = 0 }, "does not promise what the guest relies on against speculative execution (RDCL_NO IBRS_ALL SKIP_L1DFL_VMENTRY MDS_NO IF_PSCHANGE_MC_NO TSX_CTRL RFDS_NO)"},
-		{"an affected CPU", "icelake-sp", "icelake-sp", func(h *Host, m *Model) { h.ArchCaps |= 1 << 19 }, "has a weakness that the guest does not know of (RRSBA)"},
+		{"weaknesses", "icelake-sp", "icelake-sp", func(h *Host, m *Model) { h.ArchCaps = 0 }, "lacks speculative execution mitigations that the guest relies on (RDCL_NO IBRS_ALL SKIP_L1DFL_VMENTRY MDS_NO IF_PSCHANGE_MC_NO TSX_CTRL RFDS_NO)"},
+		{"an affected CPU", "icelake-sp", "icelake-sp", func(h *Host, m *Model) { h.ArchCaps |= 1 << 19 }, "has a vulnerability that the guest is not aware of (RRSBA)"},
 		{"addresses", "zen2", "zen2", func(h *Host, m *Model) { m.PhysBits = 52 }, "physical addresses of 48 bits, the guest of 52"},
 		{"nested paging's addresses", "zen2", "zen2", func(h *Host, m *Model) { h.GuestPhysBits = 40 }, "physical addresses of 40 bits"},
 		{"linear addresses", "zen2", "zen2", func(h *Host, m *Model) { m.LinearBits = 57 }, "linear addresses of 48 bits, the guest of 57"},
@@ -166,7 +166,7 @@ func TestCheckRefuses(t *testing.T) {
 		{"registers that the guest does not see", "zen2", "zen2", func(h *Host, m *Model) {
 			h.MSRs = slices.DeleteFunc(h.MSRs, func(i uint32) bool { return i == 0xe1 || i == 0x122 })
 		}, ""},
-		{"an old kernel", "zen2", "zen2", func(h *Host, m *Model) { h.Events = 0 }, "too old: its KVM does not tell of pending exceptions with what belongs to them and triple faults"},
+		{"an old kernel", "zen2", "zen2", func(h *Host, m *Model) { h.Events = 0 }, "too old: its KVM does not report pending exceptions with what belongs to them and triple faults"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			h, m := fixture(t, tc.host), fixture(t, tc.model).Model

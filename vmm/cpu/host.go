@@ -196,10 +196,10 @@ func (h *Host) Check(m *Model) error {
 	}
 	if m.Features.Has("arch_capabilities") {
 		if caps := m.ArchCaps & archShown &^ h.ArchCaps &^ archAffected; caps != 0 {
-			say("does not promise what the guest relies on against speculative execution (%s)", archNames(caps))
+			say("lacks speculative execution mitigations that the guest relies on (%s)", archNames(caps))
 		}
 		if caps := h.ArchCaps & archAffected &^ m.ArchCaps; caps != 0 {
-			say("has a weakness that the guest does not know of (%s)", archNames(caps))
+			say("has a vulnerability that the guest is not aware of (%s)", archNames(caps))
 		}
 	}
 	if h.PhysBits < m.PhysBits || h.GuestPhysBits < m.GuestPhysBits {
@@ -215,7 +215,7 @@ func (h *Host) Check(m *Model) error {
 		say("has a KVM that does not save or restore the registers %s", strings.Join(list, ", "))
 	}
 	if e := m.Events &^ h.Events; e != 0 {
-		say("has a kernel that is too old: its KVM does not tell of pending %s", e)
+		say("has a kernel that is too old: its KVM does not report pending %s", e)
 	}
 	if m.HyperV && !h.OffersHyperV() {
 		say("does not offer Hyper-V's interface, which a guest of --os windows has: that takes this version of Pollux, and Linux 5.14 or later with CONFIG_KVM_HYPERV")

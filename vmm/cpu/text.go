@@ -135,7 +135,7 @@ type parser struct {
 func newParser(s string) *parser {
 	p := &parser{all: s, rest: s}
 	if len(s) > MaxText {
-		p.fail("%d bytes, at most %d are possible", len(s), MaxText)
+		p.fail("%d bytes; the limit is %d", len(s), MaxText)
 		return p
 	}
 	version, rest, _ := strings.Cut(s, " ")
@@ -184,7 +184,7 @@ func (p *parser) number(s string, base, size int) uint64 {
 	}
 	n, err := strconv.ParseUint(s, base, size)
 	if err != nil {
-		p.fail("%q is no number", s)
+		p.fail("%q is not a number", s)
 	}
 	return n
 }

@@ -59,7 +59,7 @@ func (c Config) Checked() (Config, error) {
 		return c, fmt.Errorf("disk %d: serial %q is longer than %d bytes", c.Index, c.Serial, SerialBytes)
 	}
 	if c.Queues < 0 || c.Queues > MaxQueues {
-		return c, fmt.Errorf("disk %d: %d queues; at most %d are possible", c.Index, c.Queues, MaxQueues)
+		return c, fmt.Errorf("disk %d: %d queues; the limit is %d", c.Index, c.Queues, MaxQueues)
 	}
 	logical := cmp.Or(c.LogicalBlock, SectorBytes)
 	physical := max(logical, cmp.Or(c.PhysicalBlock, physicalBlock))

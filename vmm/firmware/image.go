@@ -41,7 +41,7 @@ func ReadImage(code, vars string) (*Image, error) {
 	}{{code, CodeSize, &i.Code}, {vars, VarsSize, &i.Vars}} {
 		b, err := os.ReadFile(f.path)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w: install the package ovmf on this host, or say in its configuration where the firmware is", ErrMissing, err)
+			return nil, fmt.Errorf("%w: %w: install the package ovmf on this host, or set the firmware's path in its configuration", ErrMissing, err)
 		}
 		if len(b) != f.size {
 			return nil, fmt.Errorf("%s has %d bytes where %d are needed: give OVMF's build with 4 MiB of flash memory (OVMF_CODE_4M.fd and OVMF_VARS_4M.fd)",

@@ -133,7 +133,7 @@ func (s *variables) set(v variable, attributes uint32, data []byte) error {
 	key, earlier := v.key(), s.live(v)
 	name := len(key) - len(guid{})
 	if !s.take(name, len(data)) {
-		return errors.New("the guest's firmware has no room for the keys of Secure Boot: start the guest once without it, so that the firmware tidies up")
+		return errors.New("the guest's firmware has no space for the Secure Boot keys: start the guest once without Secure Boot, so that the firmware reclaims space")
 	}
 	r, le := s.records[len(s.records)-1], binary.LittleEndian
 	clear(r.header)

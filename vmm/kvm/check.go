@@ -57,7 +57,7 @@ func Probe() (*Report, error) {
 		return r, err
 	}
 	if r.TSCKHz, err = s.tscKHz(); err != nil {
-		return nil, fmt.Errorf("make a first machine: %w", err)
+		return nil, fmt.Errorf("create a first machine: %w", err)
 	}
 	return r, nil
 }
@@ -65,7 +65,7 @@ func Probe() (*Report, error) {
 func (s *System) probe() (*Report, error) {
 	v, err := s.APIVersion()
 	if err != nil {
-		return nil, fmt.Errorf("%s does not answer as KVM does (KVM_GET_API_VERSION): %w", Path, err)
+		return nil, fmt.Errorf("%s is not a KVM device (KVM_GET_API_VERSION): %w", Path, err)
 	}
 	r := &Report{
 		APIVersion: v,

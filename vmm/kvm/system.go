@@ -24,8 +24,7 @@ func Open() (*System, error) {
 	case err == nil:
 		return &System{fd}, nil
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENXIO), errors.Is(err, unix.ENODEV):
-		return nil, fmt.Errorf("open %s: %w: switch on virtualization (VT-x or AMD-V) in the firmware and load the module kvm_intel or kvm_amd; "+
-			"in a virtual machine, nested virtualization has to be on", Path, err)
+		return nil, fmt.Errorf("open %s: %w: switch on virtualization (VT-x or AMD-V) in the firmware and load the module kvm_intel or kvm_amd; in a virtual machine, nested virtualization must be on", Path, err)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("open %s: %w: run as root, or add the user to the group kvm (usermod -aG kvm USER) and log in again", Path, err)
 	}

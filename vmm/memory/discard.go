@@ -41,7 +41,7 @@ func (r *RAM) discard(off, n uint64) error {
 		return err
 	}
 	if err := unix.Fallocate(r.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n)); err != nil {
-		return fmt.Errorf("give %d bytes of guest memory back to the host: %w", n, err)
+		return fmt.Errorf("return %d bytes of guest memory to the host: %w", n, err)
 	}
 	if r.branch != nil {
 		return nil // the Image has changed, and not what the guest sees

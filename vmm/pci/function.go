@@ -159,7 +159,7 @@ func (f *Function) AddCapability(id uint8, body, writable []byte) (int, error) {
 	at := f.capabilityEnd
 	end := (at + 2 + len(body) + 3) &^ 3
 	if end > configSize {
-		return 0, fmt.Errorf("no room for capability %#x in configuration space", id)
+		return 0, fmt.Errorf("no space for capability %#x in configuration space", id)
 	}
 	f.cfg[regStatus] |= statusCapabilities
 	f.cfg[f.lastLink] = byte(at)

@@ -82,7 +82,7 @@ func (h *Host) addAt(slot int, f *Function) error {
 	for _, b := range f.bars {
 		at := (h.next + b.size - 1) &^ (b.size - 1)
 		if at+b.size > platform.PCIWindowEnd {
-			return fmt.Errorf("no room for %d bytes in the PCI window", b.size)
+			return fmt.Errorf("no space for %d bytes in the PCI window", b.size)
 		}
 		b.set(f, at)
 		h.next = at + b.size

@@ -32,7 +32,7 @@ const (
 type UUID [16]byte
 
 // ErrUUID says that a text is no UUID.
-var ErrUUID = errors.New("give a UUID like 5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10")
+var ErrUUID = errors.New("specify a UUID like 5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10")
 
 // ParseUUID reads the form of RFC 9562.
 func ParseUUID(s string) (u UUID, err error) {

@@ -80,9 +80,9 @@ func Open(name string, o Options) (*Tap, error) {
 			err = t.attach(request, flags|unix.IFF_MULTI_QUEUE) // one queue of an interface that can have more
 		}
 		if errors.Is(err, unix.EINVAL) {
-			what := "is no tap"
+			what := "is not a tap"
 			if queues > 1 {
-				what = "is no tap that can have several queues: make it with multi_queue, or give its network card one queue"
+				what = "is not a multi-queue tap: create it with multi_queue, or give its NIC one queue"
 			}
 			err = fmt.Errorf("%w: an interface of that name exists and %s", err, what)
 		}
@@ -166,8 +166,7 @@ func (t *Tap) prepare(o Options) error {
 func (t *Tap) tryOffloads(o Options) error {
 	if o.USO {
 		if err := t.SetOffloads(Everywhere | USO4 | USO6); err != nil {
-			return fmt.Errorf("this host's kernel has no segmentation offload for UDP (it takes Linux 6.2): create the guest's network card without uso, "+
-				"or use a newer kernel on every host of the guest: %w", err)
+			return fmt.Errorf("this host's kernel has no segmentation offload for UDP (it takes Linux 6.2): create the guest's NIC without uso, or use a newer kernel on every host of the guest: %w", err)
 		}
 	} else if err := t.SetOffloads(Everywhere); err != nil {
 		return fmt.Errorf("%w: this host's kernel is older than Pollux needs", err)

@@ -63,7 +63,7 @@ func TestOpen(t *testing.T) {
 	if _, err := Open(name, Options{Queues: 2}); !errors.Is(err, unix.EINVAL) || !strings.Contains(err.Error(), "multi_queue") {
 		t.Errorf("a tap of one queue opened with two: %v", err)
 	}
-	if _, err := Open("lo", Options{}); !errors.Is(err, unix.EINVAL) || !strings.Contains(err.Error(), "no tap") {
+	if _, err := Open("lo", Options{}); !errors.Is(err, unix.EINVAL) || !strings.Contains(err.Error(), "not a tap") {
 		t.Errorf("opened the loopback: %v", err)
 	}
 	if _, err := Open(name, Options{Queues: MaxQueues + 1}); err == nil {

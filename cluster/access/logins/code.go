@@ -38,7 +38,7 @@ func SecretText(secret []byte) string {
 func ReadSecret(text string) ([]byte, error) {
 	secret, err := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(strings.Join(strings.Fields(text), "")))
 	if err != nil || len(secret) != secretBytes {
-		return nil, errors.New("that is no secret for one-time codes")
+		return nil, errors.New("invalid secret for one-time codes")
 	}
 	return secret, nil
 }

@@ -54,13 +54,13 @@ func CheckPassword(user, password string) error {
 	plain := norm.NFKC.String(password)
 	switch n := utf8.RuneCountInString(plain); {
 	case !utf8.ValidString(password):
-		return fmt.Errorf("the password is no UTF-8 text")
+		return fmt.Errorf("the password is not valid UTF-8")
 	case strings.ContainsAny(password, "\x00\ufeff"):
-		return fmt.Errorf("the password contains a byte order mark or a NUL, which nobody can type: save its file as UTF-8 without a byte order mark")
+		return fmt.Errorf("the password contains a byte order mark or a NUL, which can't be typed: save its file as UTF-8 without a byte order mark")
 	case n < PasswordMin:
 		return fmt.Errorf("the password has %d characters: at least %d are needed; a few words are easy to remember", n, PasswordMin)
 	case len(password) > PasswordMax:
-		return fmt.Errorf("the password has %d bytes, at most %d are possible", len(password), PasswordMax)
+		return fmt.Errorf("the password has %d bytes; the limit is %d", len(password), PasswordMax)
 	case strings.EqualFold(plain, strings.Repeat(user, n/max(len(user), 1))), strings.Count(plain, plain[:1]) == n:
 		return fmt.Errorf("the password is too easy to guess")
 	}

@@ -43,7 +43,7 @@ const (
 
 var (
 	// ErrSession says that a text is no session.
-	ErrSession = errors.New("this is no session: part of it is missing or changed")
+	ErrSession = errors.New("invalid session: it is incomplete or was modified")
 	// ErrEnded says that a session was good once.
 	ErrEnded = errors.New("the session has ended: log in again")
 )
@@ -103,7 +103,7 @@ type Seal func(purpose string, body []byte) (pki.Signed, error)
 func New(g Grant, own access.Signer, now time.Time) (*Session, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a session: %w", err)
+		return nil, fmt.Errorf("create a session: %w", err)
 	}
 	g.ID, g.Key, g.Begun = strings.ToLower(rand.Text()), public, now.Unix()
 	if g.Ends == 0 {
@@ -111,7 +111,7 @@ func New(g Grant, own access.Signer, now time.Time) (*Session, error) {
 	}
 	b, err := json.Marshal(g)
 	if err != nil {
-		return nil, fmt.Errorf("make a session: %w", err)
+		return nil, fmt.Errorf("create a session: %w", err)
 	}
 	s := &Session{Grant: g, key: private, lease: lease{Grant: b}}
 	if own != nil {
@@ -228,7 +228,7 @@ func (j Judge) open(b []byte, now time.Time) (*Session, access.User, []byte, err
 	}
 	if _, err := j.Open(purposeLease, t.Lease); err != nil {
 		if errors.Is(err, pki.ErrRevoked) {
-			return refuse(fmt.Errorf("%w (the member that had granted it has left)", ErrEnded))
+			return refuse(fmt.Errorf("%w (the member that granted it has left the cluster)", ErrEnded))
 		}
 		return refuse(ErrSession)
 	}

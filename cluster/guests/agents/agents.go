@@ -104,7 +104,7 @@ func (g *Agents) ask(ctx context.Context, a pact.Assignment, q question) (r proc
 	}
 	q.Term = a.Term
 	if err := agentCall.Send(ctx, g.p.Signatures, g.p.Peers.Tell, host, q, into); err != nil {
-		return r, fmt.Errorf("ask on %s: %w", host, err)
+		return r, fmt.Errorf("query %s: %w", host, err)
 	}
 	return r, nil
 }

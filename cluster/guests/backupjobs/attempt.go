@@ -110,7 +110,7 @@ func (t *attempt) run(ctx, work context.Context) {
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
 	}
 	if err != nil {
-		t.p.Log.Info("the cluster has not heard how a planned backup has ended", zap.String("guest", name), zap.Error(err))
+		t.p.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))
 	}
 }
 
@@ -174,7 +174,7 @@ func (t *attempt) readBack(ctx context.Context, folder string) error {
 		_, err = inFolders(ctx, t, func(f backups.Folders) (any, error) { return nil, f.Verify(ctx, folder) })
 	}
 	if err != nil {
-		return fmt.Errorf("read %s back: %w", filepath.Join(t.plan.Directory, folder), err)
+		return fmt.Errorf("verify %s: %w", filepath.Join(t.plan.Directory, folder), err)
 	}
 	return nil
 }

@@ -150,7 +150,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 		case backupplan.Begin:
 			all = append(all, due{a, s, record})
 		case backupplan.BrokeOff:
-			host, why := s.Claim.Host, "its daemon, or the host itself, ended before the copy was whole"
+			host, why := s.Claim.Host, "its daemon or host stopped before the backup was complete"
 			s.Fail(why, now)
 			if j.post(ctx, record, s.Record) {
 				j.note(name, "failed", map[string]any{"host": host, "error": why})
@@ -191,7 +191,7 @@ func (j *Jobs) post(ctx context.Context, old board.Document, r backupplan.Record
 	defer cancel()
 	err := j.p.Node.Post(ctx, old, r, "")
 	if err != nil {
-		j.p.Log.Debug("change the record of backups", zap.String("guest", old.Name), zap.Error(err))
+		j.p.Log.Debug("update the backup history", zap.String("guest", old.Name), zap.Error(err))
 	}
 	return err == nil
 }
@@ -242,7 +242,7 @@ func (j *Jobs) ByHand(ctx context.Context, o restores.BackupOrder) error {
 			return // whoever has ordered it hears that from the process or the job
 		}
 		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
-			j.p.Log.Info("the cluster has not heard of a backup", zap.String("guest", guest), zap.Error(err))
+			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
 		}
 	})
 	return nil
@@ -271,6 +271,6 @@ func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
 }
 
 var (
-	errStopped   = errors.New("stopped by order")
-	errClaimLost = errors.New("another host has taken the backup for broken off")
+	errStopped   = errors.New("cancelled by a user")
+	errClaimLost = errors.New("another host has marked the backup as aborted")
 )

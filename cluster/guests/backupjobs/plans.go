@@ -36,21 +36,21 @@ func (j *Jobs) CheckPlan(ctx context.Context, a *pact.Assignment, p backupplan.P
 // mayPlan says why a guest can have no plan at all.
 func (j *Jobs) mayPlan(a *pact.Assignment) error {
 	if !a.Spec.KeepsState() {
-		return fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
+		return fmt.Errorf("%w: the guest has no writable disk", refusal.ErrRefused)
 	}
 	return nil
 }
 
 func (j *Jobs) checkDirectory(ctx context.Context, a *pact.Assignment, p backupplan.Plan) error {
 	if p.Host != "" && !slices.Contains(a.Spec.Hosts, p.Host) {
-		return fmt.Errorf("%w: %s is no host of the guest: it has %s", refusal.ErrRefused, plain.Shell(p.Host), strings.Join(a.Spec.Hosts, " and "))
+		return fmt.Errorf("%w: %s is not one of the guest's hosts (%s)", refusal.ErrRefused, plain.Shell(p.Host), strings.Join(a.Spec.Hosts, " and "))
 	}
 	for _, host := range a.Spec.Hosts {
 		if p.Host != "" && p.Host != host || !j.alive(host) {
 			continue
 		}
 		if why := j.askDirectory(ctx, host, p.Directory); why != "" {
-			return fmt.Errorf("%w: %s can't have backups in %s: %s. Make or mount the directory there, or name the only host that has it", refusal.ErrRefused, host, plain.Shell(p.Directory), why)
+			return fmt.Errorf("%w: %s can't store backups in %s: %s. Create or mount the directory there, or pin the plan to the host that has it", refusal.ErrRefused, host, plain.Shell(p.Directory), why)
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("its file system has not answered in %v", directoryTime)
+		return fmt.Sprintf("its file system did not respond within %v", directoryTime)
 	}
 	return err.Error()
 }
@@ -114,7 +114,7 @@ func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Pla
 // HasPlan refuses an order about the plan of a guest that has none.
 func (j *Jobs) HasPlan(a *pact.Assignment) error {
 	if j.State(a).Plan == nil {
-		return fmt.Errorf("%w: the guest has no plan for backups: `pollux backup plan set` gives it one", refusal.ErrRefused)
+		return fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", refusal.ErrRefused)
 	}
 	return nil
 }
@@ -144,11 +144,11 @@ func (j *Jobs) CheckRun(a *pact.Assignment) error {
 	case s.Plan == nil:
 		return j.HasPlan(a)
 	case s.Claim != nil:
-		return fmt.Errorf("%w: %s is making the plan's backup already", refusal.ErrRefused, s.Claim.Host)
+		return fmt.Errorf("%w: %s is already running the plan's backup", refusal.ErrRefused, s.Claim.Host)
 	case len(backupplan.Sources(a)) == 0:
 		return fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", refusal.ErrRefused)
 	case s.Plan.Host != "" && !slices.Contains(backupplan.Sources(a), s.Plan.Host):
-		return fmt.Errorf("%w: the plan's host %s holds no whole copy of the guest just now", refusal.ErrRefused, s.Plan.Host)
+		return fmt.Errorf("%w: the plan's host %s currently has no complete disk copy of the guest", refusal.ErrRefused, s.Plan.Host)
 	}
 	return nil
 }

@@ -200,7 +200,7 @@ func regular(path string) (*os.File, int64, error) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		f.Close()
-		return nil, 0, errors.Join(fmt.Errorf("read the console: %s is no regular file", path), err)
+		return nil, 0, errors.Join(fmt.Errorf("read the console: %s is not a regular file", path), err)
 	}
 	return f, info.Size(), nil
 }

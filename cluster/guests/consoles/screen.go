@@ -58,9 +58,9 @@ func (c *Consoles) CheckScreen(guest string) (pact.Assignment, error) {
 	switch {
 	case err != nil:
 	case !a.Spec.Screen:
-		err = fmt.Errorf("%w: the guest has no screen; one that boots through firmware gets it at its next stop by `pollux guest set %s --screen`", refusal.ErrRefused, plain.Shell(guest))
+		err = fmt.Errorf("%w: the guest has no screen; if it boots through firmware, `pollux guest set %s --screen` adds one at its next stop", refusal.ErrRefused, plain.Shell(guest))
 	case !a.Runs():
-		err = fmt.Errorf("%w: the guest does not run (%s)", refusal.ErrRefused, a.Mode)
+		err = fmt.Errorf("%w: the guest is not running (%s)", refusal.ErrRefused, a.Mode)
 	}
 	return a, err
 }
@@ -92,7 +92,7 @@ func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Pi
 	case errors.As(err, &refused):
 		return nil, fmt.Errorf("ask %s for the screen: %w", host, err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %s has not answered, or the guest has left it", refusal.ErrUnreachable, host)
+		return nil, fmt.Errorf("%w: %s did not respond, or no longer runs the guest", refusal.ErrUnreachable, host)
 	case answer.Away:
 		return nil, fmt.Errorf("%w: %s", refusal.ErrUnreachable, plain.Text(answer.Error))
 	case answer.Error != "" || answer.Picture == nil && q.Input == nil:

@@ -77,7 +77,7 @@ var typeCall = operators.Call[keys]{Name: "type"}
 // CheckType says why nobody can type on a guest's console.
 func (c *Consoles) CheckType(guest string, input []byte) (pact.Assignment, error) {
 	if len(input) > MaxInput {
-		return pact.Assignment{}, fmt.Errorf("%w: %d bytes were typed at once; at most %d are possible", refusal.ErrRefused, len(input), MaxInput)
+		return pact.Assignment{}, fmt.Errorf("%w: the input has %d bytes; the limit is %d", refusal.ErrRefused, len(input), MaxInput)
 	}
 	return c.p.Node.FindRunning(guest)
 }
@@ -141,7 +141,7 @@ func (c *Consoles) typeHere(guest string, input []byte) error {
 		return fmt.Errorf("%w: the guest's process is not on this host", refusal.ErrUnreachable)
 	}
 	if !p.Follows(link.OrderType) { // until level 2
-		return fmt.Errorf("%w: the guest's process is of an earlier version, whose console only shows; move the guest to its other host once, or restart it", refusal.ErrRefused)
+		return fmt.Errorf("%w: the guest's process runs an earlier version with a read-only serial console; switch the guest over once, or restart it", refusal.ErrRefused)
 	}
 	p.Give(link.Order{Kind: link.OrderType, Input: input})
 	return nil

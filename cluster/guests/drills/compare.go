@@ -27,7 +27,7 @@ func compared(f link.ForkState, cause error) link.Comparison {
 	switch {
 	case why != "":
 	case errors.Is(cause, errTime):
-		why = "the drill's time is over"
+		why = "the drill timed out"
 	default:
 		why = cause.Error()
 	}

@@ -66,7 +66,7 @@ func Check(a pact.Assignment, r drill.Request) (drill.Setup, error) {
 		return s, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	if a.Mode != pact.Protected {
-		return s, fmt.Errorf("%w: it is %s, and a drill is made of its replica", refusal.ErrUnprotected, a.Mode)
+		return s, fmt.Errorf("%w: it is %s, and a drill needs its replica", refusal.ErrUnprotected, a.Mode)
 	}
 	return s, nil
 }
@@ -98,7 +98,7 @@ func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) e
 func (d *Drills) Stop(ctx context.Context, guest, operator string) error {
 	r := d.underWay()
 	if r == nil || r.guest.Guest != guest {
-		return fmt.Errorf("%w: no drill of the guest is under way on %s", refusal.ErrRefused, d.p.Config.Name)
+		return fmt.Errorf("%w: no drill of the guest is in progress on %s", refusal.ErrRefused, d.p.Config.Name)
 	}
 	r.stop(fmt.Errorf("%s %w", operator, errStopped))
 	select {
@@ -120,7 +120,7 @@ func (d *Drills) claim(a pact.Assignment, id string, q drill.Request) (*run, err
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.current != nil {
-		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is under way", refusal.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
+		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is in progress", refusal.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
 	}
 	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying}}
 	r.ctx, r.stop = context.WithCancelCause(d.p.Tasks.Context())
@@ -144,7 +144,7 @@ func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) 
 	}
 	host, commands := d.p.Config.Name, d.p.Config.Drills.Commands
 	if a.Replica.Host != host {
-		return s, fmt.Errorf("%w: the guest's replica is not on %s any more: give the order again", refusal.ErrRefused, host)
+		return s, fmt.Errorf("%w: the guest's replica is no longer on %s: run the command again", refusal.ErrRefused, host)
 	}
 	for _, p := range s.Probes {
 		if p.Command != "" && commands[p.Command] == nil {
@@ -153,7 +153,7 @@ func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) 
 		}
 	}
 	if spare, known := watch.ReadMemory("/proc").Spare(); known && spare < s.MemoryBytes {
-		return s, fmt.Errorf("%w: the drill may take %d MiB of memory, mostly the guest's and twice its room, and %s can spare %d MiB: give it less room, or free memory there",
+		return s, fmt.Errorf("%w: the drill may use %d MiB of memory (mostly the guest's, plus twice its buffer), but %s can spare %d MiB: reduce the buffer (--room), or free memory there",
 			refusal.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
 	}
 	_, err = d.p.Keepers.Forkable(a)
@@ -191,7 +191,7 @@ func (d *Drills) closeLeft(ctx context.Context, a *pact.Assignment, last *drill.
 	if last == nil || last.Host != d.p.Config.Name || last.Over() {
 		return nil
 	}
-	last.State, last.Reason = drill.BrokenOff, "the daemon of that host has ended meanwhile"
+	last.State, last.Reason = drill.BrokenOff, "the daemon of that host has stopped"
 	err := d.post(ctx, a, *last, false)
 	if err == nil {
 		d.note(a, *last, "")

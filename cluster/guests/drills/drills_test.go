@@ -34,7 +34,7 @@ func TestOutcome(t *testing.T) {
 		{unanswered, errTime, runs, "failed: within 1m0s the probe has not succeeded"},
 		{unanswered, errForkOver, link.ForkState{Runs: true, Over: "crashed", Broken: true}, "failed: crashed"},
 		{unanswered, errForkOver, link.ForkState{Runs: true, Over: "no room"}, "broken-off: no room"},
-		{unanswered, errMemory, runs, "broken-off: the host runs short of memory"},
+		{unanswered, errMemory, runs, "broken-off: the host is low on memory"},
 		{unanswered, errTime, link.ForkState{Copied: 40}, "broken-off: 1m0s were not enough to copy"},
 	} {
 		state, why := outcome(c.unanswered, c.cause, c.fork, time.Minute)
@@ -46,7 +46,7 @@ func TestOutcome(t *testing.T) {
 
 func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
 	sofar := link.Comparison{Seconds: 2, Answers: 3, Bytes: 40, Connections: 1}
-	const same = "guest and fork answered the same for 2.000 s (answers: 3, bytes: 40, new connections: 1)"
+	const same = "the responses of guest and fork matched for 2.000 s (responses: 3, bytes: 40, new connections: 1)"
 	for _, c := range []struct {
 		fork  link.ForkState
 		cause error
@@ -55,8 +55,8 @@ func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
 		{link.ForkState{Comparison: sofar.Ended(link.Same, ""), Over: "over"}, errForkOver, same},
 		{link.ForkState{Comparison: sofar.Ended(link.Different, "port 1: it")}, errTakesOver, same + ", then they differed at port 1: it"},
 		{link.ForkState{Comparison: sofar, Over: "crashed", Broken: true}, errForkOver, same + ", then the comparison ended without a difference: crashed"},
-		{link.ForkState{Comparison: sofar}, errTime, same + ", then the comparison ended without a difference: the drill's time is over"},
-		{link.ForkState{}, errNoReplica, "no answers were compared: the replica has ended"},
+		{link.ForkState{Comparison: sofar}, errTime, same + ", then the comparison ended without a difference: the drill timed out"},
+		{link.ForkState{}, errNoReplica, "no responses were compared: the replica has exited"},
 	} {
 		if got := compared(c.fork, c.cause); got.Words() != c.want || got.Outcome == "" {
 			t.Errorf("%s: %s; want %s", got.Outcome, got.Words(), c.want)

@@ -32,12 +32,12 @@ const (
 
 // Why a drill ends.
 var (
-	errTime      = errors.New("its time is over")
-	errStopped   = errors.New("has stopped it")
-	errForkOver  = errors.New("the fork is over")
-	errMemory    = errors.New("the host runs short of memory, which its guests need")
-	errTakesOver = errors.New("this host takes the guest over, which goes first")
-	errNoReplica = errors.New("the replica has ended")
+	errTime      = errors.New("it timed out")
+	errStopped   = errors.New("stopped it")
+	errForkOver  = errors.New("the fork has exited")
+	errMemory    = errors.New("the host is low on memory, which its guests need")
+	errTakesOver = errors.New("the guest is failing over to this host, which takes priority")
+	errNoReplica = errors.New("the replica has exited")
 )
 
 // run is a drill under way.
@@ -76,7 +76,7 @@ func (r *run) toItsEnd() {
 		if err == nil || !throttle.Sleep(ctx, postEvery) {
 			return
 		}
-		r.d.p.Log.Info("the board does not take a drill's outcome yet", zap.String("guest", r.guest.Guest), zap.Error(err))
+		r.d.p.Log.Info("a drill's outcome can't be recorded yet", zap.String("guest", r.guest.Guest), zap.Error(err))
 	}
 }
 

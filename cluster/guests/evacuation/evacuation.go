@@ -87,7 +87,7 @@ func (e *Evacuation) Leave() {
 	ctx := e.p.Tasks.Context()
 	stops, err := power.ShutsDown(ctx)
 	if err != nil {
-		e.p.Log.Warn("guests that can't go to their replicas stay", zap.Error(err))
+		e.p.Log.Warn("guests that can't be switched over stay on this host", zap.Error(err))
 	}
 	if stops || e.p.Keepers.ShutsDown() {
 		if _, err := e.ShutDown(ctx, "daemon"); err != nil {
@@ -130,7 +130,7 @@ func (e *Evacuation) giveAway(ctx context.Context, a pact.Assignment) error {
 			return errors.New(why)
 		}
 		if err := e.p.Keepers.Keeper(a.Guest).Switchover(ctx); err != nil {
-			e.p.Log.Info("order a switchover before the end", zap.String("guest", a.Guest), zap.Error(err))
+			e.p.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
 		}
 		for ordered := time.Now(); time.Since(ordered) < switchAgain; {
 			is, exists := e.p.Node.Guest(a.Guest)
@@ -171,7 +171,7 @@ func (e *Evacuation) Place(ctx context.Context, a pact.Assignment, host string) 
 	p := e.p.Quarantine.Place(a, host)
 	says, err := e.ask(ctx, host)
 	if err != nil {
-		p.Silent = fmt.Sprintf("the daemon of host %s does not answer (%v)", host, err)
+		p.Silent = fmt.Sprintf("the daemon of host %s is not responding (%v)", host, err)
 		return p
 	}
 	p.Ends = says.Leaving

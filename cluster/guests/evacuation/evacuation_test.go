@@ -65,11 +65,11 @@ func TestMoveOut(t *testing.T) {
 		err   error
 		want  string
 	}{
-		"unknown":                    {guest: "x", want: "has not heard from the cluster"},
+		"unknown":                    {guest: "x", want: "has not reached the cluster"},
 		"meant to stop":              {guest: "stops", want: "meant to stop"},
 		"no replica":                 {guest: "solo", want: "it is solo"},
-		"both hosts shut down":       {guest: "pair", plans: peers.HostInfo{Leaving: true, Ending: true}, want: "host b is ending"},
-		"the other daemon is silent": {guest: "pair", err: silent, want: "host b does not answer (no route)"},
+		"both hosts shut down":       {guest: "pair", plans: peers.HostInfo{Leaving: true, Ending: true}, want: "host b is shutting down"},
+		"the other daemon is silent": {guest: "pair", err: silent, want: "host b is not responding (no route)"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		asked := 0

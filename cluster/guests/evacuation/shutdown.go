@@ -54,7 +54,7 @@ func (e *Evacuation) ShutDown(ctx context.Context, operator string) (map[string]
 	e.once.Do(func() {
 		e.p.Keepers.ShutDown()
 		e.begun.Store(true)
-		e.p.Log.Info("the host shuts down: its guests go to their replicas, or end", zap.String("operator", operator))
+		e.p.Log.Info("the host is shutting down: its guests move to their replicas, or stop", zap.String("operator", operator))
 		detail := map[string]any{"what": "the host shuts down"}
 		origin.Of(ctx).Tell(detail)
 		e.p.Records.Add(audit.Event{Time: time.Now(), Kind: audit.Operator, Actor: cmp.Or(operator, "daemon"), Detail: detail})
@@ -112,7 +112,7 @@ func (e *Evacuation) endGuests() {
 		case !left:
 			return
 		case !busy && !bye && !e.othersEnd():
-			e.p.Log.Info("no guest runs here any more; the replicas here are given up")
+			e.p.Log.Info("no guest is running here; stopping the replicas")
 			bye = true
 			e.p.Keepers.GiveUpReplicas()
 		}
@@ -154,7 +154,7 @@ func (e *Evacuation) endGuest(k *keeper.Keeper, p *process.Process) {
 			return
 		case <-time.After(endLookFar):
 			if ended = p.Unkillable(); ended {
-				fate = "its process can't be ended: it waits in the kernel, as for a disk that does not answer"
+				fate = "its process can't be killed: it is blocked in the kernel, for example on an unresponsive disk"
 			}
 		}
 	}
@@ -205,7 +205,7 @@ func (e *Evacuation) moveOut(ctx context.Context, guest string) error {
 	for {
 		a, exists := e.p.Node.Guest(guest)
 		if !exists || !e.p.Node.Current() {
-			return errors.New("this daemon has not heard from the cluster since its start")
+			return errors.New("this daemon has not reached the cluster since it started")
 		}
 		if a.Desired == pact.DesiredStopped {
 			return errors.New("it is meant to stop")
@@ -253,7 +253,7 @@ func (e *Evacuation) awaitFollowers(guest string) {
 		if waits == "" {
 			return
 		}
-		e.p.Keepers.Keeper(guest).SetNote(fmt.Sprintf("%s shuts down; before this guest %s ends, which started after it", e.p.Config.Name, waits))
+		e.p.Keepers.Keeper(guest).SetNote(fmt.Sprintf("%s is shutting down; this guest waits for %s, which started after it, to stop", e.p.Config.Name, waits))
 		if !throttle.Sleep(e.p.Tasks.Context(), endLookFar) {
 			return
 		}

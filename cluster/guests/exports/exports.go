@@ -56,9 +56,9 @@ func Limits(roomBytes, seconds int64) (link.ForkLimits, error) {
 	l := link.ForkLimits{RoomBytes: cmp.Or(roomBytes, DefaultRoom), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
 	switch {
 	case l.RoomBytes < minRoom || l.RoomBytes > maxRoom:
-		return l, fmt.Errorf("an export's room is from 1 MiB to 1 TiB, not %d bytes", roomBytes)
+		return l, fmt.Errorf("an export's buffer must be between 1 MiB and 1 TiB, not %d bytes", roomBytes)
 	case seconds < 0 || seconds > int64(MaxTime/time.Second):
-		return l, fmt.Errorf("an export's time is from 1 second to %d days", MaxTime/(24*time.Hour))
+		return l, fmt.Errorf("an export's time limit must be between 1 second and %d days", MaxTime/(24*time.Hour))
 	}
 	return l, nil
 }
@@ -67,13 +67,13 @@ func Limits(roomBytes, seconds int64) (link.ForkLimits, error) {
 func check(host string, a pact.Assignment, l link.ForkLimits, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
 	case !a.Spec.KeepsState():
-		return fmt.Errorf("%w: the guest has no disk that it writes to", refusal.ErrRefused)
+		return fmt.Errorf("%w: the guest has no writable disk", refusal.ErrRefused)
 	case a.Mode != pact.Protected:
-		return fmt.Errorf("%w: it is %s, and an export is made of its replica; `pollux guest backup` needs none", refusal.ErrUnprotected, a.Mode)
+		return fmt.Errorf("%w: it is %s, and an export needs its replica; `pollux guest backup` does not", refusal.ErrUnprotected, a.Mode)
 	case a.Replica.Host != host:
-		return fmt.Errorf("%w: the guest's replica is on %s: give this order there", refusal.ErrRefused, a.Replica.Host)
+		return fmt.Errorf("%w: the guest's replica is on %s: run this command there", refusal.ErrRefused, a.Replica.Host)
 	case known && spare < uint64(l.RoomBytes):
-		return fmt.Errorf("%w: the export may take %d MiB of memory, and %s can spare %d MiB: give it less room, or free memory there", refusal.ErrRefused, l.RoomBytes>>20, host, spare>>20)
+		return fmt.Errorf("%w: the export may use %d MiB of memory, but %s can spare %d MiB: reduce the buffer (--room), or free memory there", refusal.ErrRefused, l.RoomBytes>>20, host, spare>>20)
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (e *Exports) Begin(ctx context.Context, guest string, l link.ForkLimits, op
 
 // Close ends the export.
 func (x *Export) Close() {
-	x.task.End(errors.New("the connection to the reader was cut"))
+	x.task.End(errors.New("the connection to the reader was lost"))
 	x.socket.Close()
 }
 
@@ -150,7 +150,7 @@ func (x *Export) Carry(ctx context.Context, reader net.Conn) {
 	})
 	for told := false; throttle.Sleep(ctx, memoryEvery); {
 		if spare, known := watch.ReadMemory("/proc").Spare(); known && spare == 0 && !told {
-			x.replica.Give(link.Order{Kind: link.OrderExportStop, Why: "the host runs short of memory, which its guests need"})
+			x.replica.Give(link.Order{Kind: link.OrderExportStop, Why: "the host is low on memory, which its guests need"})
 			told = true
 		}
 	}

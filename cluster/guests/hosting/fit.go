@@ -37,12 +37,12 @@ func (r room) fits(s pact.Spec) fit {
 // over says what a guest is to have that is more than all that the host has, and what is more than it has left. Disks are sparse and processors are
 // shared: they may be promised more than once.
 func (r room) over(s pact.Spec) (never, tight []string) {
-	const choose = "give the guest less, or choose other hosts"
+	const choose = "reduce the guest's size, or choose other hosts"
 	switch memory := s.MemoryBytes; {
 	case r.TotalBytes > 0 && memory > r.TotalBytes:
-		never = append(never, fmt.Sprintf("the guest is to have %s of memory, and this host has %s: %s", Size(memory), Size(r.TotalBytes), choose))
+		never = append(never, fmt.Sprintf("the guest needs %s of memory, but this host has %s: %s", Size(memory), Size(r.TotalBytes), choose))
 	case r.AvailableBytes > 0 && memory > r.MemoryBytes+r.AvailableBytes:
-		tight = append(tight, fmt.Sprintf("the guest is to have %s of memory, and %s are available now: where memory runs out, the kernel ends guests", Size(memory), Size(r.MemoryBytes+r.AvailableBytes)))
+		tight = append(tight, fmt.Sprintf("the guest needs %s of memory, but %s are available now: if memory runs out, the kernel kills guests", Size(memory), Size(r.MemoryBytes+r.AvailableBytes)))
 	}
 	var disks, has uint64
 	for i, disk := range s.AllDisks() {
@@ -52,10 +52,10 @@ func (r room) over(s pact.Spec) (never, tight []string) {
 		}
 	}
 	if r.TotalBytes > 0 && disks > has+r.FreeBytes {
-		tight = append(tight, fmt.Sprintf("the guest's disks are to have %s, and %s are left for %s: the guest stands still when that is full", Size(disks), Size(has+r.FreeBytes), r.StateDir))
+		tight = append(tight, fmt.Sprintf("the guest's disks can grow to %s, but %s are left in %s: the guest pauses when that is full", Size(disks), Size(has+r.FreeBytes), r.StateDir))
 	}
 	if r.CPUs > 0 && s.CPUs > r.CPUs {
-		tight = append(tight, fmt.Sprintf("the guest is to have %d processors, and this host has %d: it is slower than with %d", s.CPUs, r.CPUs, r.CPUs))
+		tight = append(tight, fmt.Sprintf("the guest has %d vCPUs, but this host has %d CPUs: it runs slower than with %d", s.CPUs, r.CPUs, r.CPUs))
 	}
 	return never, tight
 }
@@ -94,7 +94,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 	for _, p := range a.Parties() {
 		there, err := h.room(ctx, p.Host, a)
 		if err != nil {
-			return fmt.Errorf("ask %s whether it can give the guest that: %w", p.Host, err)
+			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
 		}
 		never := slices.Concat(there.Nets, there.Large)
 		if len(a.Spec.Disks) > 0 && there.Fixed != "" {
@@ -111,10 +111,10 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 func Waits(a pact.Assignment) (warnings []string) {
 	later := a.Plugged()
 	if waits := later.Waits(Size); len(waits) > 0 {
-		warnings = append(later.NeedStop(), "until the guest is stopped and started, this waits: "+strings.Join(waits, ", "))
+		warnings = append(later.NeedStop(), "pending until the guest is stopped and started: "+strings.Join(waits, ", "))
 	}
 	if coming := a.Plugs(Size); len(coming) > 0 {
-		warnings = append(warnings, "until hot plug succeeds or the guest is stopped, this waits: "+strings.Join(coming, ", "))
+		warnings = append(warnings, "pending until hot plug succeeds or the guest is stopped: "+strings.Join(coming, ", "))
 	}
 	return warnings
 }
@@ -133,11 +133,11 @@ func weigh(hosts []string, fits []fit, starts string) (warnings []string, refuse
 		return nil, strings.Join(together(hosts, never), "\n")
 	}
 	if i := slices.Index(hosts, starts); i >= 0 && len(never[i]) > 0 {
-		return nil, fmt.Sprintf("%s is to start the guest, and can't: %s. A host that is named before it starts the guest instead", starts, strings.Join(never[i], "; "))
+		return nil, fmt.Sprintf("%s would start the guest, but can't: %s. List another host first to start the guest there", starts, strings.Join(never[i], "; "))
 	}
 	for _, text := range together(hosts, never) {
 		if able < 2 {
-			text = "the guest has no protection until this is mended: " + text
+			text = "the guest is unprotected until this is fixed: " + text
 		}
 		warnings = append(warnings, text)
 	}

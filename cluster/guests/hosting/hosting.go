@@ -59,7 +59,7 @@ func (h *Hosts) Bars(ctx context.Context, a pact.Assignment, host string) string
 	m, ok := h.p.Node.Member(host)
 	switch {
 	case !ok:
-		return host + " is no member of the cluster"
+		return host + " is not a member of the cluster"
 	case m.Role != pki.RoleHost:
 		return host + " is a witness and runs no guests"
 	}
@@ -72,7 +72,7 @@ func (h *Hosts) Bars(ctx context.Context, a pact.Assignment, host string) string
 		there = room{}
 	}
 	if err != nil {
-		return fmt.Sprintf("%s does not answer: switch it on, and start its daemon", host)
+		return fmt.Sprintf("%s is not responding: switch it on, and start its daemon", host)
 	}
 	if why := h.missingMedia(ctx, host, a); why != "" {
 		there.Lacks = append(there.Lacks, why)
@@ -92,7 +92,7 @@ func (h *Hosts) Bars(ctx context.Context, a pact.Assignment, host string) string
 		there.Lacks = append(there.Lacks, never...)
 	}
 	if len(there.Lacks) > 0 {
-		return fmt.Sprintf("%s can't hold a copy: %s", host, strings.Join(there.Lacks, "; "))
+		return fmt.Sprintf("%s can't hold a replica: %s", host, strings.Join(there.Lacks, "; "))
 	}
 	return ""
 }
@@ -113,11 +113,11 @@ func (h *Hosts) CheckReplica(ctx context.Context, a pact.Assignment) error {
 		why = append(why, reason)
 	}
 	if len(why) == 0 {
-		why = append(why, fmt.Sprintf("the guest has one host only, %s", a.Primary.Host))
+		why = append(why, fmt.Sprintf("the guest has only one host, %s", a.Primary.Host))
 	}
 	text := strings.Join(why, "; ")
 	if cpu {
-		text += fmt.Sprintf(". To change the guest's CPU, stop it and order `pollux guest cpu %s`", plain.Shell(a.Guest))
+		text += fmt.Sprintf(". To change the guest's CPU, stop it and run `pollux guest cpu %s`", plain.Shell(a.Guest))
 	}
 	return fmt.Errorf("%w: %s. %s", refusal.ErrRefused, text, h.advise(a, a.Primary.Host))
 }
@@ -135,7 +135,7 @@ func (h *Hosts) advise(a pact.Assignment, stays string) string {
 	if len(others) > 0 {
 		name = others[0]
 	}
-	return fmt.Sprintf("Another host gets its copy by `pollux guest hosts %s %s,%s`", plain.Shell(a.Guest), plain.Shell(cmp.Or(stays, "HOST")), plain.Shell(name))
+	return fmt.Sprintf("To move its replica to another host, run `pollux guest hosts %s %s,%s`", plain.Shell(a.Guest), plain.Shell(cmp.Or(stays, "HOST")), plain.Shell(name))
 }
 
 // WayOut says how a host can leave a guest of which it has what nobody else has.
@@ -146,13 +146,14 @@ func (h *Hosts) WayOut(a pact.Assignment, leaves func(host string) bool) string 
 	}
 	switch {
 	case a.Mode == pact.Protected && !leaves(a.Replica.Host):
-		return fmt.Sprintf("Exchange the roles first: `pollux guest switchover %s`", plain.Shell(a.Guest))
+		return fmt.Sprintf("Switch over first: `pollux guest switchover %s`", plain.Shell(a.Guest))
 	case a.Runs() && !a.IsGone(a.Primary):
-		return h.advise(a, at) + "; once it is protected, exchange the roles (`pollux guest switchover`) and try again"
+		return h.advise(a, at) + "; once it is protected, switch it over (`pollux guest switchover`) and try again"
 	case a.SecondDisk() != "":
-		return fmt.Sprintf("Start the guest (`pollux guest start %s`), and exchange the roles if it runs on %s. %s has current disks too, and starts it if %s is down",
+		return fmt.Sprintf("Start the guest (`pollux guest start %s`), and switch it over if it runs on %s. %s has current disks too, and starts it if %s is down",
 			plain.Shell(a.Guest), at, a.SecondDisk(), at)
 	}
-	return fmt.Sprintf("Start the guest (`pollux guest start %s`), and once it is protected exchange the roles. If %s is lost for good, an older copy starts by `pollux guest start %s --host HOST --host-off %s --accept-loss …`",
+	return fmt.Sprintf("Start the guest (`pollux guest start %s`), and switch it over once it is protected. "+
+		"If %s is permanently lost, start an older disk copy with `pollux guest start %s --host HOST --host-off %s --accept-loss …`",
 		plain.Shell(a.Guest), at, plain.Shell(a.Guest), plain.Shell(at))
 }

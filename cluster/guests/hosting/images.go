@@ -102,7 +102,7 @@ func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, 
 		wg.Go(func() {
 			there, err := h.images(ctx, host, q)
 			if err != nil {
-				h.p.Log.Warn("whether a host has an image for a new guest is not known", zap.String("guest", guest), zap.String("host", host), zap.Error(err))
+				h.p.Log.Warn("can't check whether a host has an image for a new guest", zap.String("guest", guest), zap.String("host", host), zap.Error(err))
 			}
 			has[i] = there.Has
 		})
@@ -163,7 +163,7 @@ func (h *Hosts) CheckFirmware(ctx context.Context, a pact.Assignment) error {
 	}
 	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
 	if err == nil && there.NoFirmware != "" { // of a host that does not say, nothing is known
-		return fmt.Errorf("%w: %s is to start the guest: %s", refusal.ErrRefused, host, there.NoFirmware)
+		return fmt.Errorf("%w: %s would start the guest: %s", refusal.ErrRefused, host, there.NoFirmware)
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (h *Hosts) CheckImage(ctx context.Context, a pact.Assignment) error {
 			continue
 		}
 		if there, err := h.images(ctx, host, q); err == nil && there.Has {
-			return fmt.Errorf("%w: the guest would start on %s with empty disks, and %s has an image for it: `pollux guest hosts %s %s` has it start there. Without the image it starts once that is removed",
+			return fmt.Errorf("%w: the guest would start on %s with empty disks, but %s has an image for it: run `pollux guest hosts %s %s` to start it there, or remove the image to start without it",
 				refusal.ErrRefused, first, host, plain.Shell(a.Guest), plain.Shell(strings.Join(inFront(host, a.Spec.Hosts), ",")))
 		}
 	}

@@ -50,5 +50,5 @@ func (h *Hosts) missingMedia(ctx context.Context, host string, a pact.Assignment
 	if there.NoMedium == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s: copy the CD image there, or run `pollux guest cdrom %s --eject`", there.NoMedium, plain.Shell(a.Guest))
+	return fmt.Sprintf("%s: copy the ISO image there, or run `pollux guest cdrom %s --eject`", there.NoMedium, plain.Shell(a.Guest))
 }

@@ -28,9 +28,9 @@ func (h *Hosts) AwaitSteps(ctx context.Context, guest string) (a pact.Assignment
 			asked.Spec = pact.Spec{Hosts: a.Spec.Hosts}
 			switch there, err := h.room(ctx, p.Host, asked); {
 			case err != nil:
-				why = append(why, p.Host+" does not answer")
+				why = append(why, p.Host+" is not responding")
 			case there.NoPlugs:
-				return a, []string{"the guest's process on " + p.Host + " is of an earlier version, without hot plug: try `pollux guest renew " + plain.Shell(guest) + "`"}, nil
+				return a, []string{"the guest's process on " + p.Host + " runs an earlier version, without hot plug: try `pollux guest renew " + plain.Shell(guest) + "`"}, nil
 			case there.Plugging != nil && there.Plugging.Turn == a.Plugging.Turn:
 				stuck, why = stuck+len(there.Plugging.Stuck), append(why, there.Plugging.Words()...)
 			}

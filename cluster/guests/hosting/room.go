@@ -111,7 +111,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	}
 	for i, n := range q.Spec.Nets {
 		if _, err := taps.FindBridge(cfg.Bridge(n.Bridge), n); err != nil {
-			lack := fmt.Sprintf("network card %d: %v", i, err)
+			lack := fmt.Sprintf("NIC %d: %v", i, err)
 			here.Lacks, here.Nets = append(here.Lacks, lack), append(here.Nets, lack)
 		}
 	}
@@ -145,7 +145,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 				has.Bytes = uint64(s.Blocks) * 512 // stat(2)
 			}
 		} else if disk.ReadOnly {
-			lacks(fmt.Errorf("the read-only disk %d is not there: copy its image to %s", number, path))
+			lacks(fmt.Errorf("the read-only disk %d is missing: copy its image to %s", number, path))
 		}
 		here.Disks = append(here.Disks, has)
 	}
@@ -170,14 +170,14 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 func (h *Hosts) fixed(guest string) string {
 	for _, p := range h.p.Keepers.Processes() {
 		if p.Guest == guest && !p.Follows(link.GrowsDisks) {
-			return "the guest's process there is of an earlier version, or has a block device as a disk: stop the guest first, or try `pollux guest renew`"
+			return "the guest's process there runs an earlier version, or has a block device as a disk: stop the guest first, or try `pollux guest renew`"
 		}
 	}
 	return ""
 }
 
 func badName(guest string) error {
-	return fmt.Errorf("%w: %q can't be a guest's name", refusal.ErrRefused, guest)
+	return fmt.Errorf("%w: %q is not a valid guest name", refusal.ErrRefused, guest)
 }
 
 // short says what a copy needs besides what it has, and the host has not got; source is the one that is copied.
@@ -189,11 +189,11 @@ func (r room) short(source room) (lacks []string) {
 		}
 	}
 	if disks > r.FreeBytes {
-		lacks = append(lacks, fmt.Sprintf("the guest's disks take %d MiB more, and %d are left for %s", disks>>20, r.FreeBytes>>20, r.StateDir))
+		lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", disks>>20, r.FreeBytes>>20, r.StateDir))
 	}
 	// Where memory runs out the kernel ends processes, and those may be other guests'.
 	if memory := source.MemoryBytes; memory > r.MemoryBytes+r.AvailableBytes && r.AvailableBytes > 0 {
-		lacks = append(lacks, fmt.Sprintf("the guest takes %d MiB of memory, and %d are available", memory>>20, (r.MemoryBytes+r.AvailableBytes)>>20))
+		lacks = append(lacks, fmt.Sprintf("the guest needs %d MiB of memory, but %d are available", memory>>20, (r.MemoryBytes+r.AvailableBytes)>>20))
 	}
 	return lacks
 }

@@ -13,10 +13,10 @@ func TestRoomForACopy(t *testing.T) {
 		want string // what is missing
 	}{
 		{"room for all", room{Disks: make([]diskRoom, 2), FreeBytes: 12 * gib, AvailableBytes: 4 * gib}, ""},
-		{"too little on the disk", room{Disks: make([]diskRoom, 2), FreeBytes: 11 * gib, AvailableBytes: 4 * gib, StateDir: "/s"}, "take 12288 MiB more, and 11264 are left for /s"},
+		{"too little on the disk", room{Disks: make([]diskRoom, 2), FreeBytes: 11 * gib, AvailableBytes: 4 * gib, StateDir: "/s"}, "need 12288 MiB more, but 11264 are left in /s"},
 		{"an old copy is there", room{Disks: []diskRoom{{Bytes: 9 * gib}, {Bytes: 3 * gib}}, FreeBytes: gib, AvailableBytes: 4 * gib}, ""},
 		{"a device of its own", room{Disks: []diskRoom{{Device: true}, {}}, FreeBytes: 2 * gib, AvailableBytes: 4 * gib}, ""},
-		{"too little memory", room{Disks: make([]diskRoom, 2), FreeBytes: 12 * gib, AvailableBytes: 3 * gib}, "takes 4096 MiB of memory, and 3072 are available"},
+		{"too little memory", room{Disks: make([]diskRoom, 2), FreeBytes: 12 * gib, AvailableBytes: 3 * gib}, "needs 4096 MiB of memory, but 3072 are available"},
 		{"it holds a copy", room{Disks: make([]diskRoom, 2), FreeBytes: 12 * gib, AvailableBytes: gib, MemoryBytes: 3 * gib}, ""},
 		{"its memory is not known", room{Disks: make([]diskRoom, 2), FreeBytes: 12 * gib}, ""},
 	} {

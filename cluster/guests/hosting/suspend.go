@@ -17,10 +17,10 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
 	for _, p := range a.Parties() {
 		there, err := h.room(ctx, p.Host, a)
 		if err != nil {
-			return fmt.Errorf("the guest runs on: ask %s whether it can save its memory: %w", p.Host, err)
+			return fmt.Errorf("the guest keeps running: check whether %s can save its memory: %w", p.Host, err)
 		}
 		if why := there.lacksForImage(a.Spec); why != "" {
-			return fmt.Errorf("%w: the guest runs on: %s: %s", refusal.ErrRefused, p.Host, why)
+			return fmt.Errorf("%w: the guest keeps running: %s: %s", refusal.ErrRefused, p.Host, why)
 		}
 	}
 	return nil
@@ -30,9 +30,9 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
 func (r room) lacksForImage(s pact.Spec) string {
 	switch need := s.MemoryBytes + imageSpare; {
 	case !r.Suspends:
-		return "the guest's process there is of an earlier version, which can't save its memory: `pollux guest renew` replaces it"
+		return "the guest's process there runs an earlier version, which can't save its memory: `pollux guest renew` replaces it"
 	case r.ImageBytes < need:
-		return fmt.Sprintf("the guest's memory may take %s, and %s are left beside its disks in %s: make room there", Size(need), Size(r.ImageBytes), r.StateDir)
+		return fmt.Sprintf("the guest's memory may need %s, but %s are left beside its disks in %s: free up disk space there", Size(need), Size(r.ImageBytes), r.StateDir)
 	}
 	return ""
 }

@@ -11,7 +11,7 @@ import (
 func TestWhatAHostLacksToSaveAMemory(t *testing.T) {
 	for answer, want := range map[string]string{
 		`{"suspends":true,"image_bytes":1140850688}`:                      "",
-		`{"suspends":true,"image_bytes":1073741824,"state_dir":"/state"}`: "may take 1.062 GiB, and 1 GiB are left beside its disks in /state",
+		`{"suspends":true,"image_bytes":1073741824,"state_dir":"/state"}`: "may need 1.062 GiB, but 1 GiB are left beside its disks in /state",
 		`{"free_bytes":1140850688}`:                                       "earlier version",
 	} {
 		var r room

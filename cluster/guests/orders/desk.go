@@ -58,7 +58,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) error {
 	}
 	err := orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
 	if m, ok := d.p.Node.Member(host); ok && err != nil && m.Level < 3 { // until level 3
-		err = fmt.Errorf("%w (it runs an earlier version, which may not know the order: upgrade it first)", err)
+		err = fmt.Errorf("%w (it runs an earlier version, which may not support the operation: upgrade it first)", err)
 	}
 	return err
 }
@@ -139,7 +139,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 		return d.p.Backups.StopHere(ctx, o.Guest, o.Operator)
 	case link.OrderExportStop:
 		d.p.Log.Stopping(ctx, o.Guest, o.Operator, link.OrderExport)
-		return k.TellCopy(ctx, link.Order{Kind: o.Kind, Why: "it was stopped by order"})
+		return k.TellCopy(ctx, link.Order{Kind: o.Kind, Why: "it was cancelled by a user"})
 	case link.OrderDamage, link.OrderDiskFault, link.OrderLinkFault:
 		if o.Damage == nil && o.DiskFault == nil && o.LinkFault == nil {
 			return refusal.NoOrder(o.Kind)
@@ -182,7 +182,7 @@ func (d *Desk) dump(ctx context.Context, k *keeper.Keeper, path string) error {
 		case s.Dump != nil && s.Dump.Done:
 			return true, nil
 		case k.Process(p.Party) == nil:
-			return false, errors.New("the guest's process has ended")
+			return false, errors.New("the guest's process has exited")
 		}
 		return false, nil
 	})

@@ -72,7 +72,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	for _, kind := range kinds {
 		o := Order{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &link.ProcessFault{Kind: link.ProcessKilled}, DiskFault: &link.DiskFault{}, Drill: &drill.Request{}}
 		// Nobody runs the guest, so that an order to its process fails.
-		if err := give(desk, o); err != nil && strings.Contains(err.Error(), "there is no order") {
+		if err := give(desk, o); err != nil && strings.Contains(err.Error(), "unknown request") {
 			t.Errorf("%s is not known: %v", kind, err)
 		}
 		if slices.Contains(o.roles(), access.Operator) != slices.Contains(forOperators, kind) || !errors.Is(give(desk, Order{Kind: kind, Guest: "h"}), refusal.ErrNoGuest) {

@@ -55,7 +55,7 @@ func (o Own) Problem() string {
 		return err.Error()
 	}
 	if o.text == "" {
-		return "its daemon has found no KVM as it started, and there is one now: start the daemon anew"
+		return "its daemon found no KVM at startup, but KVM is available now: restart the daemon"
 	}
 	return ""
 }
@@ -96,12 +96,12 @@ func (p *Processors) Of(host string) (cpu.Host, error) {
 
 func parse(host, text string) (cpu.Host, error) {
 	if text == "" {
-		return cpu.Host{}, errors.New("has not told what its CPU can do: its daemon could not ask KVM, and its log says why")
+		return cpu.Host{}, errors.New("has not reported its CPU features: its daemon could not query KVM; see its log")
 	}
 	h, err := cpu.ParseHost(text)
 	h.Name = host
 	if err != nil {
-		return h, fmt.Errorf("tells of its CPU in a way that this daemon does not understand: bring both to the same version (%w)", err)
+		return h, fmt.Errorf("reports its CPU in a format that this daemon does not support: install the same version on both (%w)", err)
 	}
 	return h, nil
 }

@@ -78,7 +78,7 @@ func TestAGuestForWindows(t *testing.T) {
 	without := New("a", Look(processor(t, bmi1, false), zap.NewNop(), nil), nil)
 	a := pact.Assignment{Guest: "g", Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: pact.Spec{Hosts: []string{"a"}}}
 	yes, no := true, false
-	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "a does not offer Hyper-V's interface") {
+	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "a does not offer the Hyper-V interface") {
 		t.Errorf("on a host without it: %v", err)
 	}
 	for _, step := range []struct {
@@ -102,7 +102,7 @@ func TestAHostWithoutKVM(t *testing.T) {
 	if own.Text() != "" || own.Problem() != "no KVM here" {
 		t.Errorf("%q %q", own.Text(), own.Problem())
 	}
-	if _, err := New("a", own, nil).Choose(pact.CPUSpec{}, []string{"a"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "its log says why") {
+	if _, err := New("a", own, nil).Choose(pact.CPUSpec{}, []string{"a"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "see its log") {
 		t.Errorf("its CPU is chosen: %v", err)
 	}
 	if none := Look(nil, zap.NewNop(), nil); none.Problem() != "" {

@@ -117,7 +117,7 @@ func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, erro
 	}
 	set, err := begin(dir, keeper.Series(a.Guest, a.Spec))
 	if err != nil {
-		return nil, fmt.Errorf("make the files of the backup: %w", err)
+		return nil, fmt.Errorf("create the files of the backup: %w", err)
 	}
 	if err := set.CheckOwner(d.p.Catalog.Owner(a)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", refusal.ErrRefused, err), set.Close())
@@ -169,7 +169,7 @@ func (j *job) preempt(by string) bool {
 	if j == nil || j.Kind != hostinfo.JobBackup || !j.planned {
 		return false
 	}
-	j.stop(fmt.Errorf("it gave way to a %s", by))
+	j.stop(fmt.Errorf("it was preempted by a %s", by))
 	return true
 }
 

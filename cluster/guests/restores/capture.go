@@ -181,5 +181,5 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 	case err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
 		return err
 	}
-	return fmt.Errorf("the copy has broken off: %w", cmp.Or(why, err, io.ErrUnexpectedEOF))
+	return fmt.Errorf("the copy was interrupted: %w", cmp.Or(why, err, io.ErrUnexpectedEOF))
 }

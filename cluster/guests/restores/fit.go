@@ -41,19 +41,19 @@ func (o Order) Check() error {
 		errs = append(errs, names.Snapshot(o.Snapshot))
 	}
 	if dir := o.From.Directory; dir != "" && (!filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil) {
-		errs = append(errs, fmt.Errorf("%s is no clean absolute path of a directory on a host", plain.Shell(dir)))
+		errs = append(errs, fmt.Errorf("%s is not a normalized absolute path of a directory on a host", plain.Shell(dir)))
 	}
 	if o.From.Backup < 0 {
-		errs = append(errs, errors.New("backups have numbers from 1 on"))
+		errs = append(errs, errors.New("backup numbers start at 1"))
 	}
 	if len(o.Note) > MaxNote {
-		errs = append(errs, fmt.Errorf("the note has %d bytes, and %d are possible", len(o.Note), MaxNote))
+		errs = append(errs, fmt.Errorf("the note has %d bytes; the limit is %d", len(o.Note), MaxNote))
 	}
 	if o.Keep < 0 || o.Keep > MaxKeep {
 		errs = append(errs, fmt.Errorf("a snapshot can be kept for up to %d days, or until it is deleted", MaxKeep/(24*time.Hour)))
 	}
 	if o.ID != "" && !pact.ValidGuestName(o.ID) {
-		errs = append(errs, errors.New("the job's ID is no name"))
+		errs = append(errs, errors.New("invalid job ID"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
@@ -103,7 +103,7 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 		i, own := s.DiskNumber(i)
 		switch size, found := f.Disks[name]; {
 		case !found && !own:
-			return nil, errors.New("the guest boots by firmware, and these disks are of one that did not: restore them as a new guest")
+			return nil, errors.New("the guest boots through firmware, but these disks are from one that did not: restore them as a new guest")
 		case !found:
 			notes = append(notes, fmt.Sprintf("disk %d is not among them, and will be empty", i))
 		case !own && size > d.SizeBytes:
@@ -115,12 +115,12 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 		case own && i < len(then) && logical(then[i]) != now:
 			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", i, logical(then[i]), now)
 		case size < d.SizeBytes:
-			notes = append(notes, fmt.Sprintf("disk %d has grown since, and stays so large: its last %s will be empty", i, hosting.Size(d.SizeBytes-size)))
+			notes = append(notes, fmt.Sprintf("disk %d has grown since, and keeps its size: its last %s will be empty", i, hosting.Size(d.SizeBytes-size)))
 		}
 	}
 	for name := range f.Disks {
 		if !has[name] {
-			return nil, fmt.Errorf("the guest had a %s that it wrote to, and has none now: add one with `pollux guest set`, or restore the disks as a new guest", name)
+			return nil, fmt.Errorf("the guest had a writable %s, and has none now: add one with `pollux guest set`, or restore the disks as a new guest", name)
 		}
 	}
 	return notes, nil
@@ -135,7 +135,7 @@ func (f Found) SnapshotBytes(o Order, s pact.Spec) uint64 {
 }
 
 // disksAlone is the way out where a snapshot's memory is of no use.
-const disksAlone = "with `--disks-only` the guest gets the snapshot's disks alone, and boots as after a power failure"
+const disksAlone = "use `--disks-only` to restore only the snapshot's disks, which are crash-consistent"
 
 // FitsMemory says why a guest can't go on from this memory.
 func (f Found) FitsMemory(s pact.Spec) error {
@@ -143,7 +143,7 @@ func (f Found) FitsMemory(s pact.Spec) error {
 		return errors.New("the snapshot's memory can't be read: " + disksAlone)
 	}
 	if parts := s.Unlike(f.Description.Spec); len(parts) > 0 {
-		return fmt.Errorf("the snapshot's memory fits only the machine that the guest had then, and this has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksAlone)
+		return fmt.Errorf("the snapshot's memory needs the same virtual hardware, which has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksAlone)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (f Found) FitsMemory(s pact.Spec) error {
 func MayKeepMemory(a pact.Assignment, host string) error {
 	switch {
 	case !a.Runs():
-		return errors.New("only a guest that runs gets a snapshot with its memory: start or resume it, or leave the memory out")
+		return errors.New("a snapshot with memory needs a running guest: start or resume it, or omit the memory")
 	case a.Mode == pact.Protected && host != a.Replica.Host:
 		return fmt.Errorf("the memory of a protected guest is taken from its replica, on %s", a.Replica.Host)
 	}
@@ -175,7 +175,7 @@ type Newcomer struct {
 // Spec is that of a new guest for these disks. exists says whether the cluster has a guest of a name.
 func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, error) {
 	if f.Description == nil {
-		return pact.Spec{}, errors.New("the backup is from before backups said what their guest is made of: make the guest with `pollux guest create`, and restore onto it")
+		return pact.Spec{}, errors.New("the backup is too old to contain the guest's configuration: create the guest with `pollux guest create`, and restore onto it")
 	}
 	s := f.Description.Spec.Clone()
 	s.Hosts = n.Hosts
@@ -218,10 +218,10 @@ func (r Room) Takes(bytes uint64) error {
 	if bytes > 0 {
 		need = fmt.Sprintf("about %s are needed, ", hosting.Size(bytes))
 	}
-	return fmt.Errorf("%s%s are free in %s, and %s are left to the guests: make room, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(spared))
+	return fmt.Errorf("%s%s are free in %s, and %s are reserved for guests: free up disk space, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(spared))
 }
 
 // Busy says that something has to wait for a job.
 func Busy(j hostinfo.DiskJob) error {
-	return fmt.Errorf("a %s of %s is under way on %s: wait for it, or order `pollux guest cancel %s`", j.Kind, j.Guest, j.Host, plain.Shell(j.Guest))
+	return fmt.Errorf("a %s of %s is in progress on %s: wait for it, or run `pollux guest cancel %s`", j.Kind, j.Guest, j.Host, plain.Shell(j.Guest))
 }

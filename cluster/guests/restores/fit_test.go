@@ -66,7 +66,7 @@ func TestDisksFitAGuestThatHasChanged(t *testing.T) {
 	verdict(t, "a backup without a description", err, "")
 	delete(f.Disks, "vars")
 	_, err = f.Fits(s)
-	verdict(t, "a backup without variables", err, "boots by firmware")
+	verdict(t, "a backup without variables", err, "boots through firmware")
 	_, err = f.Spec(Newcomer{}, nil)
 	verdict(t, "a new guest without a description", err, "pollux guest create")
 }
@@ -95,7 +95,7 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 		refuse            string
 	}{
 		{100 * gib, 15 * gib, 10 * gib, ""},
-		{100 * gib, 15 * gib, 10*gib + 1, "about 10 GiB are needed, 15 GiB are free in /x, and 5 GiB are left to the guests"},
+		{100 * gib, 15 * gib, 10*gib + 1, "about 10 GiB are needed, 15 GiB are free in /x, and 5 GiB are reserved for guests"},
 		{100 * gib, 4 * gib, 0, "4 GiB are free"},
 		{9000 * gib, 11 * gib, gib, ""},
 		{gib, 127 << 20, 0, "128 MiB are left"},
@@ -107,15 +107,15 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 
 func TestFormOfAnOrder(t *testing.T) {
 	for want, change := range map[string]func(*Order){
-		"":                  func(*Order) {},
-		"a guest's name":    func(o *Order) { o.Guest = "../g" },
-		"a snapshot's name": func(o *Order) { o.Snapshot = ".." },
-		"is missing":        func(o *Order) { o.Snapshot = "" },
-		"no clean absolute": func(o *Order) { o.From.Directory = "backup" },
-		"from 1 on":         func(o *Order) { o.From.Backup = -1 },
-		"the note has 201":  func(o *Order) { o.Note += "x" },
-		"up to 3660 days":   func(o *Order) { o.Keep++ },
-		"ID":                func(o *Order) { o.ID = "a/b" },
+		"":                          func(*Order) {},
+		"a guest's name":            func(o *Order) { o.Guest = "../g" },
+		"a snapshot's name":         func(o *Order) { o.Snapshot = ".." },
+		"is missing":                func(o *Order) { o.Snapshot = "" },
+		"not a normalized absolute": func(o *Order) { o.From.Directory = "backup" },
+		"from 1 on":                 func(o *Order) { o.From.Backup = -1 },
+		"the note has 201":          func(o *Order) { o.Note += "x" },
+		"up to 3660 days":           func(o *Order) { o.Keep++ },
+		"ID":                        func(o *Order) { o.ID = "a/b" },
 	} {
 		o := Order{Kind: hostinfo.JobSnapshot, Guest: "g", From: Origin{Guest: "g"}, Snapshot: "v1.2_b", Note: strings.Repeat("x", MaxNote), Keep: MaxKeep}
 		change(&o)
@@ -127,7 +127,7 @@ func TestFormOfAnOrder(t *testing.T) {
 	}
 	verdict(t, "on another host", MayAdd(full, "b", "x"), "")
 	verdict(t, "a name that is taken", MayAdd(full, "b", "3"), "already, on a")
-	verdict(t, "too many", MayAdd(full, "a", "x"), "as many as can be")
+	verdict(t, "too many", MayAdd(full, "a", "x"), "has reached the limit")
 }
 
 // A job ends when the room does.
@@ -136,5 +136,5 @@ func TestAJobIsStoppedInTime(t *testing.T) {
 	j := &job{stop: stop}
 	defer j.watch(ctx, func() error { return Room{TotalBytes: 1 << 30}.Takes(0) })()
 	<-ctx.Done()
-	verdict(t, "its commit", j.commit(ctx), "make room")
+	verdict(t, "its commit", j.commit(ctx), "free up disk space")
 }

@@ -142,11 +142,11 @@ func (d *Desk) cancel(ctx context.Context, guest, by string) error {
 	d.mu.Lock()
 	j := d.jobs[guest]
 	d.mu.Unlock()
-	err := fmt.Errorf("%w: nothing is under way", refusal.ErrRefused)
+	err := fmt.Errorf("%w: nothing is in progress", refusal.ErrRefused)
 	if j != nil {
 		j.set(func(t *hostinfo.DiskJob) {
 			if t.Final {
-				err = fmt.Errorf("%w: the disks are whole, and the %s can't be cancelled any more", refusal.ErrRefused, t.Kind)
+				err = fmt.Errorf("%w: the disks are complete, and the %s can no longer be cancelled", refusal.ErrRefused, t.Kind)
 				return
 			}
 			d.p.Log.Stopping(ctx, guest, by, j.Kind)
@@ -183,7 +183,7 @@ func RoomIn(dir string) (Room, error) {
 		err = unix.Statfs(filepath.Dir(dir), &st)
 	}
 	if err != nil {
-		return Room{}, fmt.Errorf("look how much room there is in %s: %w", dir, err)
+		return Room{}, fmt.Errorf("check the free space in %s: %w", dir, err)
 	}
 	return Room{Path: dir, FreeBytes: st.Bavail * uint64(st.Bsize), TotalBytes: st.Blocks * uint64(st.Bsize)}, nil
 }

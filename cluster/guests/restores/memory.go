@@ -27,7 +27,7 @@ func forkRoom(a pact.Assignment, spare uint64) (int64, error) {
 		copied, least = size, size+blocksRoom/8
 	}
 	if spare < least {
-		return 0, fmt.Errorf("a snapshot with memory may take %s of the host's own, and that can spare %s: free memory there, or leave the guest's out", hosting.Size(least), hosting.Size(spare))
+		return 0, fmt.Errorf("a snapshot with memory may use %s of host memory, but the host can spare %s: free memory there, or snapshot only the disks", hosting.Size(least), hosting.Size(spare))
 	}
 	return int64(min(spare, size+blocksRoom) - copied), nil
 }
@@ -60,13 +60,13 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 	defer m.Close()
 	unchanged := func() error {
 		if now, _ := d.p.Node.Guest(a.Guest); len(now.Spec.Unlike(a.Spec)) > 0 {
-			return errors.New("the guest's hardware was changed meanwhile: give the order again")
+			return errors.New("the guest's hardware was changed meanwhile: run the command again")
 		}
 		return nil
 	}
 	defer j.watch(ctx, func() error {
 		if spareMemory() == 0 {
-			return errors.New("the host runs short of memory, which its guests need")
+			return errors.New("the host is low on memory, which its guests need")
 		}
 		return unchanged()
 	})()
@@ -91,7 +91,7 @@ func stageMemory(ctx context.Context, j *job, s pact.Spec, from *opened, staged 
 	if err := from.FitsMemory(s); err != nil {
 		return err
 	}
-	j.step("writes the memory")
+	j.step("writing the memory")
 	if err := staged.WriteMemory(func(to io.Writer) error { return from.memory.CopyTo(ctx, to, j.tell) }); err != nil {
 		return fmt.Errorf("copy the snapshot's memory: %w; %s", err, disksAlone)
 	}

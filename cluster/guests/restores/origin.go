@@ -64,7 +64,7 @@ func (o *opened) copyTo(ctx context.Context, j *job, set *backups.Set) error {
 	if err := set.Describe(*o.Description); err != nil {
 		return err
 	}
-	j.step("copies the disks")
+	j.step("copying the disks")
 	return o.each(j, o.Description.Spec, func(i int, disk backups.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
 }
 
@@ -249,7 +249,7 @@ func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), 
 	if j.held {
 		return func() {}, nil
 	}
-	j.step("waits for the disks of " + guest)
+	j.step("waiting for the disks of " + guest)
 	release, err = d.p.Keepers.Hold(ctx, guest, Busy(j.now()).Error())
 	if err != nil {
 		return nil, err

@@ -75,7 +75,7 @@ func (d *Desk) target(o Order) (a pact.Assignment, c pact.Command, err error) {
 	a, exists := d.p.Node.Guest(o.Guest)
 	switch {
 	case o.Spec != nil && exists:
-		return a, c, fmt.Errorf("a guest %s was made meanwhile", o.Guest)
+		return a, c, fmt.Errorf("a guest %s was created meanwhile", o.Guest)
 	case o.Spec != nil:
 		a, c.Kind, c.Spec = pact.Assignment{Guest: o.Guest, Spec: *o.Spec}, pact.Create, o.Spec
 	case !exists || a.Created != o.Created:
@@ -153,7 +153,7 @@ func (d *Desk) propose(ctx context.Context, s *disks.Staged) (pact.Verdict, erro
 // neither its old disks nor the new ones yet. If the daemon ends, the next one goes on (resume).
 func (d *Desk) finish(j *job, s *disks.Staged) error {
 	ctx := d.p.Tasks.Context()
-	j.step("waits for the cluster to decide")
+	j.step("waiting for the cluster to commit")
 	var v pact.Verdict
 	for {
 		ask, end := context.WithTimeout(ctx, askTime)
@@ -167,7 +167,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 			return ctx.Err()
 		}
 	}
-	j.step("puts the disks in their place")
+	j.step("moving the disks into place")
 	for said := ""; ; {
 		a, exists := d.p.Node.Guest(j.Guest)
 		if !exists || !s.Wanted(a) {
@@ -187,8 +187,8 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 		}
 		if said != err.Error() {
 			said = err.Error()
-			j.step("tries again and again to put the disks in their place: " + said)
-			d.fault("the restored disks of "+j.Guest+" can't be put in their place yet", err)
+			j.step("retrying to move the disks into place: " + said)
+			d.fault("the restored disks of "+j.Guest+" can't be moved into place yet", err)
 		}
 		if !throttle.Sleep(ctx, againAfter) {
 			return ctx.Err()
@@ -200,7 +200,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 func (d *Desk) resume() {
 	all, err := disks.Left(d.p.Config)
 	if err != nil {
-		d.fault("a restore that was under way can't be taken up", err)
+		d.fault("an interrupted restore can't be resumed", err)
 	}
 	// A guest has one job, and it must be the one that has something to do.
 	slices.SortStableFunc(all, func(a, b *disks.Staged) int { return len(b.Files) - len(a.Files) })
@@ -211,7 +211,7 @@ func (d *Desk) resume() {
 		err := d.begin(d.p.Tasks.Context(), o, func(ctx context.Context, j *job) error {
 			if len(s.Files) == 0 {
 				close(held)
-				return unchanged(errors.New("the daemon has ended before the disks were whole"))
+				return unchanged(errors.New("the daemon stopped before the disks were complete"))
 			}
 			_ = j.commit(ctx) // which fails only if the daemon ends
 			release, err := d.p.Keepers.Hold(ctx, j.Guest, "its disks are being restored")
@@ -223,7 +223,7 @@ func (d *Desk) resume() {
 			return d.finish(j, s)
 		})
 		if err != nil {
-			d.fault("a restore that was under way can't be taken up", err)
+			d.fault("an interrupted restore can't be resumed", err)
 			continue
 		}
 		<-held

@@ -45,7 +45,7 @@ func MayAdd(others []hostinfo.Snapshot, host, name string) error {
 		}
 	}
 	if here >= snapshots.Most {
-		return fmt.Errorf("%s has %d snapshots of the guest, which are as many as can be: delete one", host, here)
+		return fmt.Errorf("%s has reached the limit of %d snapshots of the guest: delete one", host, here)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 	if err != nil {
 		return none, err
 	}
-	j.step("copies the disks of the running guest")
+	j.step("copying the disks of the running guest")
 	err = c.receive(ctx, func() error {
 		if _, s, _ := c.process.Said(); s.Backup != nil && s.Backup.Path == dir {
 			j.tell(s.Backup.Bytes, s.Backup.Of)

@@ -107,7 +107,7 @@ func (d *Desk) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
 			return
 		default:
 			if heard = time.Now(); staged.Load() {
-				j.step("saves the current disks on " + j.UndoHost)
+				j.step("saving the current disks on " + j.UndoHost)
 				j.tell(f.Undo.Bytes, f.Undo.OfBytes)
 			}
 		}

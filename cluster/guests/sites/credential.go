@@ -28,7 +28,7 @@ func (c credential) text() string {
 func parseCredential(text string) (credential, error) {
 	m := credentialSyntax.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
-		return credential{}, errors.New("this is no token of `pollux site accept`, or part of it is missing")
+		return credential{}, errors.New("this is not a token from `pollux site accept`, or it is incomplete")
 	}
 	return credential{m[1], m[2], m[3], m[4]}, nil
 }

@@ -174,7 +174,7 @@ func Greet(t *site.Site) Answer {
 	if t.TakenOver.IsZero() {
 		return Answer{}
 	}
-	why := "it has taken over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and takes no more copies"
+	why := "it took over this site's guests at " + t.TakenOver.Format(time.DateTime+" UTC") + ", and accepts no more copies"
 	if t.Secret == "" {
 		why += "; the token was revoked or replaced"
 	}
@@ -241,7 +241,7 @@ func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why er
 		}
 	})
 	if err != nil {
-		s.p.Log.Info("the cluster has not heard of a copy that was refused", zap.Error(err))
+		s.p.Log.Info("a refused site copy could not be recorded", zap.Error(err))
 	}
 }
 
@@ -254,7 +254,7 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 	}
 	err = s.inDirectory(t, func(dir *os.Root, guests []string) error {
 		if len(guests) >= site.MaxGuests && !slices.Contains(guests, p.Guest) {
-			return fmt.Errorf("%d guests of the site have copies here, which is the most", len(guests))
+			return fmt.Errorf("the site has reached the limit of %d guests with copies here", len(guests))
 		}
 		if err := durable.MkdirAll(filepath.Join(directory(t), p.Guest), 0o700); err != nil {
 			return err
@@ -303,7 +303,7 @@ func usage(dir *os.Root) (bytes int64, err error) {
 // takes says why so many more bytes are too much.
 func (d *depot) takes(t *site.Site, bytes int64) error {
 	if bytes > t.From.QuotaBytes-d.used {
-		return fmt.Errorf("the site's copies take %s of its quota of %s, and %s more are needed: raise the quota on %s, or keep copies for less long",
+		return fmt.Errorf("the site's copies use %s of its quota of %s, and %s more are needed: raise the quota on %s, or shorten the retention",
 			hosting.Size(uint64(d.used)), hosting.Size(uint64(t.From.QuotaBytes)), hosting.Size(uint64(bytes)), t.From.Host)
 	}
 	room, err := restores.RoomIn(directory(t))
@@ -402,7 +402,7 @@ func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 		}
 		newest, _ := site.Select(held, time.Time{})
 		if err := s.update(ctx, t, guest, func(r *site.Record) { r.Time = newest.Time }); err != nil {
-			return fmt.Errorf("tell the cluster of the copy: %w", err)
+			return fmt.Errorf("record the site copy: %w", err)
 		}
 		s.depot(t.Name).unpruned.Store(guest, nil)
 		return nil

@@ -45,7 +45,7 @@ const (
 
 var (
 	errGone    = errors.New("it can't be read")
-	errNotMine = errors.New("it is not this host's to send any more")
+	errNotMine = errors.New("this host is no longer responsible for sending it")
 )
 
 // turnedDown is an Answer that refuses.
@@ -111,7 +111,7 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 		err = u.Err
 	}
 	if err != nil {
-		return a, fmt.Errorf("%s does not reach the other site at %s: %w", l.p.Config.Name, l.to.To.Address, err)
+		return a, fmt.Errorf("%s can't reach the other site at %s: %w", l.p.Config.Name, l.to.To.Address, err)
 	}
 	defer answer.Body.Close()
 	var said struct {
@@ -123,7 +123,7 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 	case answer.StatusCode != http.StatusOK:
 		return a, turnedDown{Answer{Refused: cmp.Or(said.Message, answer.Status)}}
 	case err != nil:
-		return a, fmt.Errorf("read the answer of the other site: %w", err)
+		return a, fmt.Errorf("read the response of the other site: %w", err)
 	case said.Refused != "":
 		return a, turnedDown{said.Answer}
 	}
@@ -221,7 +221,7 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 		err = l.renew(ctx, guest, func(last *backupplan.Backup) bool { return last.Directory == b.Directory })
 	}
 	if err != nil {
-		l.p.Log.Info("the cluster has not heard that a copy has failed", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
+		l.p.Log.Info("a failed site copy could not be recorded", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
 	}
 }
 
@@ -294,7 +294,7 @@ func (l *line) upload(ctx context.Context, task *operators.Task, dir *os.Root, b
 	have := offered.Have
 	for k, i := range p.Images {
 		if len(have) != len(p.Images) || have[k] < 0 || have[k] > i.Bytes {
-			return errors.New("the other site asks for what the backup does not have")
+			return errors.New("the other site requests data that the backup does not contain")
 		}
 		done, all = done+have[k], all+i.Bytes
 	}

@@ -256,9 +256,9 @@ func (s *Sites) replaced(set site.Settings) (site.Site, error) {
 	old, err := s.Find(set.Name)
 	switch {
 	case err != nil && len(s.all()) >= site.MaxSites:
-		return old, refuse("there are %d sites already, which is the most", site.MaxSites)
+		return old, refuse("the limit of %d sites is reached", site.MaxSites)
 	case err == nil && (old.To == nil) != (set.To == nil):
-		return old, refuse("copies go the other way with the site %s: give this direction a name of its own", set.Name)
+		return old, refuse("the site %s is configured for the opposite direction: use a separate name for this one", set.Name)
 	}
 	return old, nil
 }
@@ -271,11 +271,11 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	}
 	switch set.From.Host = s.p.Config.Name; {
 	case s.p.Identity.Role() != pki.RoleHost:
-		return t, refuse("a witness takes no copies: give this order on the host that is to keep them")
+		return t, refuse("a witness stores no site copies: run this command on the host that will store them")
 	case s.p.Config.APIAddress == "":
 		return t, refuse("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
 	case old.From != nil && (old.From.Host != set.From.Host || old.From.Directory != set.From.Directory):
-		return t, refuse("the copies of %s are in %s on %s: give the order there and with that directory, or remove the site first", old.Name, plain.Shell(old.From.Directory), old.From.Host)
+		return t, refuse("the copies of %s are in %s on %s: run the command there and with that directory, or remove the site first", old.Name, plain.Shell(old.From.Directory), old.From.Host)
 	}
 	t = site.Site{Settings: set, Since: time.Now().UTC()}
 	if old.From != nil {
@@ -295,7 +295,7 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 // CheckIdle refuses while the guests of a site are being taken over.
 func (s *Sites) CheckIdle(name string) error {
 	if s.takesOver(name) {
-		return refuse("the guests of %s are being taken over already", name)
+		return refuse("a failover of site %s is already in progress", name)
 	}
 	return nil
 }
@@ -326,7 +326,7 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 		return t, refuse("%w", err)
 	}
 	if c.cluster == s.p.Identity.CAFingerprint() {
-		return t, refuse("the token is of this very cluster: give this order at the site that runs the guests")
+		return t, refuse("the token is from this cluster: run this command at the site that runs the guests")
 	}
 	for _, guest := range set.To.Guests {
 		a, err := s.p.Node.Find(guest)
@@ -356,7 +356,7 @@ func (s *Sites) Send(ctx context.Context, t site.Site, operator string) error {
 func (s *Sites) CheckRevoke(name string) (site.Site, error) {
 	t, err := s.Find(name)
 	if err == nil && t.From == nil {
-		err = refuse("copies are sent to %s, and it is that site which revokes its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
+		err = refuse("copies are sent to %s, so only that site can revoke its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
 	}
 	return t, err
 }

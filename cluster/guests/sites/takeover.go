@@ -41,9 +41,9 @@ type Step struct {
 func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before time.Time) (steps []Step, heard time.Time, err error) {
 	switch {
 	case t.From == nil:
-		return nil, heard, refuse("copies are sent to %s: give this order there", t.Name)
+		return nil, heard, refuse("copies are sent to %s: run this command there", t.Name)
 	case t.From.Host != s.p.Config.Name:
-		return nil, heard, refuse("the copies are on %s: give this order there", t.From.Host)
+		return nil, heard, refuse("the copies are on %s: run this command there", t.From.Host)
 	}
 	steps, err = tasks.UnlessHung(ctx, func() (steps []Step, err error) {
 		err = s.inDirectory(t, func(_ *os.Root, guests []string) error {
@@ -86,11 +86,11 @@ func (s *Sites) step(ctx context.Context, t *site.Site, guest string, before tim
 			step.Warnings = []string{fmt.Sprintf("the newer copy %s is damaged (%s), so %s is used", damaged.Label(), damaged.Damage, good.Label())}
 		}
 	case damaged.Folder != "":
-		step.Error = fmt.Sprintf("there is no whole copy: %s is damaged (%s)", damaged.Label(), damaged.Damage)
+		step.Error = fmt.Sprintf("there is no intact copy: %s is damaged (%s)", damaged.Label(), damaged.Damage)
 	case len(copies) > 0:
-		step.Error = "no whole copy had arrived by then"
+		step.Error = "no complete copy had arrived by then"
 	default:
-		step.Error = "no whole copy has arrived"
+		step.Error = "no complete copy has arrived"
 	}
 	return step
 }
@@ -136,7 +136,7 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 	}
 	s.mu.Unlock()
 	if busy {
-		return refuse("the guests of %s are being taken over already", t.Name)
+		return refuse("a failover of site %s is already in progress", t.Name)
 	}
 	t, err := s.Find(t.Name) // its token may have been revoked while the copies were looked at
 	if err == nil {
@@ -187,10 +187,10 @@ func (s *Sites) restore(ctx context.Context, step Step) (why string) {
 		jobs := s.p.DiskJobs.Jobs()
 		switch i := slices.IndexFunc(jobs, func(j hostinfo.DiskJob) bool { return j.ID == step.Job }); {
 		case i < 0:
-			return "another job of the guest has followed before the outcome of the restore was seen"
+			return "another job of the guest started before the restore's outcome was read"
 		case jobs[i].Done:
 			return jobs[i].Error
 		}
 	}
-	return "the daemon has ended"
+	return "the daemon has stopped"
 }

@@ -53,7 +53,7 @@ func (f Fault) check(a pact.Assignment) error {
 	case f.Memory != nil:
 		err = f.checkMemory(a.Spec)
 	case f.Disk != nil && (f.Disk.Disk < 0 || f.Disk.Disk >= len(a.Spec.Disks)):
-		err = fmt.Errorf("disk %d: the guest has %d, from 0 on", f.Disk.Disk, len(a.Spec.Disks))
+		err = fmt.Errorf("disk %d not found: the guest has %d, numbered from 0", f.Disk.Disk, len(a.Spec.Disks))
 	case f.Disk != nil:
 		err = f.Disk.Check(int64(a.Spec.Disks[f.Disk.Disk].SizeBytes))
 	case f.Link != nil && len(a.Spec.Hosts) < 2:
@@ -63,7 +63,7 @@ func (f Fault) check(a pact.Assignment) error {
 	case f.Process != nil:
 		err = f.Process.Check()
 	default:
-		err = errors.New("nothing is to fail")
+		err = errors.New("no fault was specified")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
@@ -121,7 +121,7 @@ func (s *Faults) Inject(ctx context.Context, guest string, f Fault, operator str
 	}
 	o.Guest, o.Operator = guest, operators.Name(operator)
 	if err := s.orders.Give(ctx, host, o); err != nil {
-		return fmt.Errorf("give the order to %s: %w", host, err)
+		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil
 }

@@ -30,14 +30,14 @@ func TestWhatCanFail(t *testing.T) {
 		"a replica's page":           {pair, Fault{Memory: memory(0, ""), Replica: true}, ""},
 		"a replica's dirty page":     {pair, Fault{Memory: memory(0, link.PageDirty), Replica: true}, "neither clean nor dirty"},
 		"no replica":                 {solo, Fault{Memory: memory(0, link.PageDirty), Replica: true}, "there is no replica (solo)"},
-		"a disk too many":            {pair, Fault{Disk: &link.DiskFault{Disk: 1}}, "disk 1: the guest has 1, from 0 on"},
+		"a disk too many":            {pair, Fault{Disk: &link.DiskFault{Disk: 1}}, "disk 1 not found: the guest has 1, numbered from 0"},
 		"no link":                    {single, Fault{Link: &link.LinkFault{}}, "the guest has one host"},
 		"a process":                  {solo, Fault{Process: killed}, ""},
 		"the process of no replica":  {solo, Fault{Process: killed, Replica: true}, "there is no replica (solo)"},
 		"a process in no known way":  {solo, Fault{Process: &link.ProcessFault{Kind: "sneezes"}}, "sneezes"},
-		"nothing":                    {pair, Fault{}, "nothing is to fail"},
+		"nothing":                    {pair, Fault{}, "no fault was specified"},
 		"a link":                     {pair, Fault{Link: &link.LinkFault{Link: 3, Kind: link.LinkCut, Seconds: 1}}, ""},
-		"a link that fails too long": {pair, Fault{Link: &link.LinkFault{Kind: link.LinkCut, Seconds: 2 * link.MaxLinkFault.Seconds()}}, "a link fails for up to 1h"},
+		"a link that fails too long": {pair, Fault{Link: &link.LinkFault{Kind: link.LinkCut, Seconds: 2 * link.MaxLinkFault.Seconds()}}, "a link fault lasts up to 1h"},
 	} {
 		err := c.fault.check(c.guest)
 		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), c.want)) {

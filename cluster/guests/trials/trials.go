@@ -80,14 +80,14 @@ func (t *Trials) Check(name string, spec pact.Spec) error {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, refusal.ErrNoGuests)
 	}
 	if !(pact.Assignment{Guest: name, Spec: spec}).IsTrial() {
-		return fmt.Errorf("%w: %q can't be a trial's name: \"qualify-\" and 12 hexadecimal digits", refusal.ErrRefused, name)
+		return fmt.Errorf("%w: %q is not a valid test guest name: \"qualify-\" and 12 hexadecimal digits", refusal.ErrRefused, name)
 	}
 	if err := t.p.Register.CheckCreate(name, spec); err != nil {
 		return err
 	}
 	for _, a := range t.p.Node.Guests() {
 		if a.IsTrial() && slices.ContainsFunc(spec.Hosts, func(h string) bool { return slices.Contains(a.Spec.Hosts, h) }) {
-			return fmt.Errorf("%w: %v are being qualified already: their guest %s is there until that has ended", refusal.ErrRefused, a.Spec.Hosts, a.Guest)
+			return fmt.Errorf("%w: %v are already being qualified: their test guest %s exists until that finishes", refusal.ErrRefused, a.Spec.Hosts, a.Guest)
 		}
 	}
 	return nil

@@ -17,11 +17,11 @@ import (
 
 var (
 	// ErrNone says that no agent answers.
-	ErrNone = errors.New("no agent answers in the guest: is qemu-guest-agent installed and running there?")
+	ErrNone = errors.New("the guest agent is not responding: is qemu-guest-agent installed and running in the guest?")
 	// ErrAgent says that the agent refuses, or that what it says makes no sense.
 	ErrAgent = errors.New("the guest's agent")
 	// ErrCommand says that there is no such command.
-	ErrCommand = errors.New("no such command for a guest's agent")
+	ErrCommand = errors.New("unknown guest agent command")
 )
 
 // command is what an operator may have the agent do.
@@ -115,7 +115,7 @@ func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error)
 		return json.RawMessage("{}"), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: no answer to %s: %w", ErrAgent, c.execute, err)
+		return nil, fmt.Errorf("%w: no response to %s: %w", ErrAgent, c.execute, err)
 	}
 	return answer, nil
 }
@@ -146,7 +146,7 @@ func inStep(conn net.Conn, r *bufio.Reader) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: it can't be brought in step", ErrAgent)
+	return fmt.Errorf("%w: the channel can't be synchronized", ErrAgent)
 }
 
 func send(conn net.Conn, before []byte, execute string, args map[string]any) error {
@@ -159,7 +159,7 @@ func send(conn net.Conn, before []byte, execute string, args map[string]any) err
 		return err
 	}
 	if _, err := conn.Write(append(append(before, b...), '\n')); err != nil {
-		return fmt.Errorf("tell the agent: %w", err)
+		return fmt.Errorf("write to the agent: %w", err)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func receive(r *bufio.Reader) (json.RawMessage, error) {
 	for {
 		part, err := r.ReadSlice('\n')
 		if line = append(line, part...); len(line) > answerLimit {
-			return nil, fmt.Errorf("%w: an answer of more than %d bytes", ErrAgent, answerLimit)
+			return nil, fmt.Errorf("%w: a response of more than %d bytes", ErrAgent, answerLimit)
 		}
 		if err == nil {
 			break
@@ -187,7 +187,7 @@ func receive(r *bufio.Reader) (json.RawMessage, error) {
 		} `json:"error"`
 	}
 	if err := json.Unmarshal(line, &answer); err != nil {
-		return nil, fmt.Errorf("%w: an answer that is no JSON: %w", ErrAgent, err)
+		return nil, fmt.Errorf("%w: a response that is not JSON: %w", ErrAgent, err)
 	}
 	if answer.Error != nil {
 		return nil, fmt.Errorf("%w refuses: %q", ErrAgent, answer.Error.Desc)

@@ -46,7 +46,7 @@ func Listen(path string, input func(p []byte) (int, error)) (*Socket, error) {
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("make the socket for the guest's agent: %w", err)
+		return nil, fmt.Errorf("create the socket for the guest's agent: %w", err)
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, errors.Join(fmt.Errorf("protect the agent socket: %w", err), l.Close())

@@ -136,7 +136,7 @@ func TestSeries(t *testing.T) {
 				}
 			}
 		})
-		if whole := strings.Contains(note, "the whole disk"); whole != (n == 1) || len(strings.Split(note, "\n")) != 2 {
+		if whole := strings.Contains(note, "full backup"); whole != (n == 1) || len(strings.Split(note, "\n")) != 2 {
 			t.Errorf("backup %d: %s", n, note)
 		}
 		want = append(want, bytes.Clone(disk))
@@ -168,7 +168,7 @@ func TestSeries(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "ehr-vars.6.qcow2")); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := Check(t.Context(), dir, nil); err != nil || len(all) != 11 || all[5].Error != "its backup was of 2 disks, and 1 are here" {
+	if all, err := Check(t.Context(), dir, nil); err != nil || len(all) != 11 || all[5].Error != "its backup has 2 disks, but 1 were found" {
 		t.Errorf("a backup without its second disk: %+v, %v", all, err)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*"+partial)); err != nil || len(left) > 0 {
@@ -222,7 +222,7 @@ func TestDamage(t *testing.T) {
 	}{
 		"nothing": {func(*testing.T, func(int) string) {}, nil, "differ from d.3.qcow2"},
 		"data":    {func(t *testing.T, path func(int) string) { flip(t, path(2), ClusterBytes+5) }, []int{2, 3}, "differ from"},
-		"table":   {func(t *testing.T, path func(int) string) { flip(t, path(3), 2*ClusterBytes+9) }, []int{3}, "no readable sums"},
+		"table":   {func(t *testing.T, path func(int) string) { flip(t, path(3), 2*ClusterBytes+9) }, []int{3}, "without readable checksums"},
 		"header":  {func(t *testing.T, path func(int) string) { flip(t, path(3), 27) }, []int{3}, "whole disk, because d.3.qcow2: it is damaged"},
 		"cut off": {func(t *testing.T, path func(int) string) {
 			if err := os.Truncate(path(3), 3*ClusterBytes); err != nil {
@@ -233,7 +233,7 @@ func TestDamage(t *testing.T) {
 			if err := os.Remove(path(1)); err != nil {
 				t.Fatal(err)
 			}
-		}, []int{2, 3}, "builds on d.1.qcow2, which is not beside it"},
+		}, []int{2, 3}, "depends on d.1.qcow2, which is missing"},
 		"another one": {func(t *testing.T, path func(int) string) {
 			b, err := os.ReadFile(path(3))
 			if err == nil {
@@ -247,7 +247,7 @@ func TestDamage(t *testing.T) {
 			if err := os.WriteFile(path(3), []byte("text"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, []int{3}, "whole disk, because d.3.qcow2: it is no image"},
+		}, []int{3}, "full backup, because d.3.qcow2: it is not an image"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -74,7 +74,7 @@ func Check(ctx context.Context, path string, tell func(done, total int64)) ([]Ch
 	return all, nil
 }
 
-var errNone = errors.New("there is no backup that `pollux guest backup --to` has made")
+var errNone = errors.New("no backup from `pollux guest backup --to` was found")
 
 // check is one under way.
 type check struct {
@@ -166,19 +166,19 @@ func (c *check) base(i *image) (depth int, err error) {
 		return 1, nil
 	}
 	if filepath.Base(i.before) != i.before {
-		return 1, fmt.Errorf("%w: the one before it is to lie in another directory, at %q", ErrDamaged, i.before)
+		return 1, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, i.before)
 	}
 	if _, err := c.dir.Lstat(i.before); errors.Is(err, fs.ErrNotExist) {
-		return 1, fmt.Errorf("it builds on %s, which is not beside it", i.before)
+		return 1, fmt.Errorf("it depends on %s, which is missing", i.before)
 	}
 	b := c.image(i.before)
 	switch depth = b.depth + 1; {
 	case b.Error != "":
-		err = fmt.Errorf("it builds on %s, which is of no use", i.before)
+		err = fmt.Errorf("it depends on %s, which is unusable", i.before)
 	case b.root != i.of:
-		err = fmt.Errorf("it builds on another %s than the one that is there", i.before)
+		err = fmt.Errorf("it depends on a different %s than the one in the directory", i.before)
 	case depth > MaxChain:
-		err = fmt.Errorf("%w: it builds on more than %d others", ErrDamaged, MaxChain-1)
+		err = fmt.Errorf("%w: its chain has more than %d earlier backups", ErrDamaged, MaxChain-1)
 	}
 	return depth, err
 }
@@ -196,7 +196,7 @@ func (c *check) together(files []found) {
 	}
 	for _, f := range files {
 		if i := c.known[f.name]; i.Error == "" && here[of(f)] < i.disks {
-			i.Error = fmt.Sprintf("its backup was of %d disks, and %d are here", i.disks, here[of(f)])
+			i.Error = fmt.Sprintf("its backup has %d disks, but %d were found", i.disks, here[of(f)])
 		}
 	}
 }

@@ -35,7 +35,7 @@ func Compare(ctx context.Context, disk io.ReaderAt, size int64, old io.Reader, n
 			sum, was, bytes := sumOf(cluster), [sumBytes]byte{}, min(ClusterBytes, size-at)
 			_, unknown := io.ReadFull(old, was[:])
 			if unknown != nil && !errors.Is(unknown, io.EOF) {
-				return nil, fmt.Errorf("read the earlier sums: %w", unknown)
+				return nil, fmt.Errorf("read the previous checksums: %w", unknown)
 			}
 			switch last := len(changed) - 1; {
 			case unknown == nil && sum == was:
@@ -45,13 +45,13 @@ func Compare(ctx context.Context, disk io.ReaderAt, size int64, old io.Reader, n
 				changed = append(changed, Range{at, bytes})
 			}
 			if _, err := now.Write(sum[:]); err != nil {
-				return nil, fmt.Errorf("write the sums: %w", err)
+				return nil, fmt.Errorf("write the checksums: %w", err)
 			}
 			at += bytes
 		}
 	}
 	if _, err := io.Copy(io.Discard, old); err != nil { // damage may show only at their end
-		return nil, fmt.Errorf("read the earlier sums: %w", err)
+		return nil, fmt.Errorf("read the previous checksums: %w", err)
 	}
 	return changed, nil
 }
@@ -89,7 +89,7 @@ func IsImageName(name string) bool { return named.MatchString(name) }
 func OpenWholeOf(path, guest string) (*Whole, error) {
 	m := named.FindStringSubmatch(filepath.Base(path))
 	if m == nil || !(Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
-		return nil, fmt.Errorf("it is no image of a backup of %s", guest)
+		return nil, fmt.Errorf("it is not a backup image of %s", guest)
 	}
 	number, err := strconv.Atoi(m[2])
 	if err != nil {

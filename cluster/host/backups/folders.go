@@ -88,7 +88,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 	return all, nil
 }
 
-var errNotOurs = errors.New("it is no folder of this plan")
+var errNotOurs = errors.New("the folder does not belong to this plan")
 
 // open opens a folder if it is the owner's.
 func (f Folders) open(name string) (dir *os.Root, l label, err error) {

@@ -50,7 +50,7 @@ func (i *image) open() error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return errors.New("it is no regular file")
+		return errors.New("it is not a regular file")
 	}
 	header := make([]byte, ClusterBytes)
 	if _, err := i.file.ReadAt(header, 0); errors.Is(err, io.EOF) {
@@ -67,7 +67,7 @@ func (i *image) open() error {
 		return err
 	}
 	if rootOf(header, first, sums) != i.root {
-		return fmt.Errorf("%w: its tables are not as they were written", ErrDamaged)
+		return fmt.Errorf("%w: checksum mismatch in its tables", ErrDamaged)
 	}
 	i.begin, i.sums = make([]uint64, n), make([]digest, n)
 	i.fileBytes = info.Size()
@@ -79,7 +79,7 @@ func (i *image) open() error {
 		}
 	}
 	if room < 0 { // a small file could have us read for days
-		return fmt.Errorf("%w: it has more tables than room for them", ErrDamaged)
+		return fmt.Errorf("%w: it has more tables than fit in the file", ErrDamaged)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func cause(err error) error {
 func (i *image) read(b []byte, at int64) error {
 	_, err := i.file.ReadAt(b, at)
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: it was cut off before byte %d", ErrDamaged, at+int64(len(b)))
+		return fmt.Errorf("%w: it is truncated before byte %d", ErrDamaged, at+int64(len(b)))
 	}
 	if err != nil {
 		return fmt.Errorf("read at byte %d: %w", at, cause(err))
@@ -122,7 +122,7 @@ func (i *image) table(part int) (*table, error) {
 		return nil, i.damage
 	}
 	if digest(sha256.Sum256(i.now[:])) != i.sums[part] {
-		i.damage = fmt.Errorf("%s: %w: the table at byte %d is not as it was written", i.name, ErrDamaged, at)
+		i.damage = fmt.Errorf("%s: %w: checksum mismatch in the table at byte %d", i.name, ErrDamaged, at)
 		return nil, i.damage
 	}
 	i.at = part
@@ -142,7 +142,7 @@ func (i *image) cluster(t *table, k int64, to []byte) error {
 		return i.damage
 	}
 	if sum := sumOf(to); string(sum[:]) != string(t.sum(k)) {
-		i.damage = fmt.Errorf("%s: %w: the data at byte %d are not as they were written", i.name, ErrDamaged, at)
+		i.damage = fmt.Errorf("%s: %w: checksum mismatch in the data at byte %d", i.name, ErrDamaged, at)
 		return i.damage
 	}
 	return nil
@@ -207,22 +207,22 @@ func openChain(dir *os.Root, name string) (_ *Chain, err error) {
 	}()
 	for name != "" {
 		if len(c.images) == MaxChain {
-			return nil, fmt.Errorf("%s: %w: it builds on more than %d others", c.images[0].name, ErrDamaged, MaxChain-1)
+			return nil, fmt.Errorf("%s: %w: its chain has more than %d earlier backups", c.images[0].name, ErrDamaged, MaxChain-1)
 		}
 		if filepath.Base(name) != name {
-			return nil, fmt.Errorf("%w: the one before it is to lie in another directory, at %q", ErrDamaged, name)
+			return nil, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, name)
 		}
 		i, err := openImage(dir, name)
 		if len(c.images) > 0 {
 			after := c.images[len(c.images)-1]
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
-				return nil, fmt.Errorf("%s builds on %s, which is not beside it", after.name, name)
+				return nil, fmt.Errorf("%s depends on %s, which is missing", after.name, name)
 			case errors.Is(err, ErrNoBackup):
-				return nil, fmt.Errorf("%s: %w: it is not the one that %s builds on", name, ErrDamaged, after.name)
+				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
 			case err == nil && i.root != after.of:
 				i.file.Close()
-				return nil, fmt.Errorf("%s: %w: it is not the one that %s builds on", name, ErrDamaged, after.name)
+				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
 			}
 		}
 		if err != nil {

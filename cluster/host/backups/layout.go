@@ -49,7 +49,7 @@ var be = binary.BigEndian
 
 var (
 	// ErrNoBackup says that a file has none of the sums of a backup.
-	ErrNoBackup = errors.New("it is no image that `pollux guest backup --to` has made")
+	ErrNoBackup = errors.New("it is not an image from `pollux guest backup --to`")
 	// ErrDamaged says that an image is not as it was written.
 	ErrDamaged = errors.New("it is damaged")
 )
@@ -130,17 +130,17 @@ func decode(b []byte) (h head, err error) {
 	}
 	if at, n := be.Uint64(b[8:]), uint64(be.Uint32(b[16:])); at != 0 {
 		if at > ClusterBytes || n > ClusterBytes-at {
-			return h, fmt.Errorf("%w: the name of the one before it is missing", ErrDamaged)
+			return h, fmt.Errorf("%w: the name of its backing file is missing", ErrDamaged)
 		}
 		h.before = string(b[at:][:n])
 	}
 	if h.size <= 0 || h.size > MaxBytes || h.first < 0 || h.sums < 0 {
-		return h, fmt.Errorf("%w: its header contradicts itself", ErrDamaged)
+		return h, fmt.Errorf("%w: its header is inconsistent", ErrDamaged)
 	}
 	want := h.encode()
 	copy(want[rootAt:], h.root[:])
 	if !bytes.Equal(b, want) {
-		return h, fmt.Errorf("%w: its header is not as it was written, as after another program has written to the image", ErrDamaged)
+		return h, fmt.Errorf("%w: its header was modified, possibly by another program that wrote to the image", ErrDamaged)
 	}
 	return h, nil
 }

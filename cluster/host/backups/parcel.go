@@ -90,9 +90,9 @@ var hexDigits = regexp.MustCompile(`^[0-9a-f]*$`)
 func (p Parcel) Check() error {
 	switch {
 	case len(p.Series) != seriesDigits || !hexDigits.MatchString(p.Series):
-		return fmt.Errorf("a series is named by %d hexadecimal digits", seriesDigits)
+		return fmt.Errorf("a backup chain's ID has %d hexadecimal digits", seriesDigits)
 	case p.Number < 1 || p.Number > MaxChain:
-		return fmt.Errorf("the backups of a series have the numbers 1 to %d", MaxChain)
+		return fmt.Errorf("the backups of a chain are numbered 1 to %d", MaxChain)
 	case len(p.Images) == 0 || len(p.Images) > MaxImages:
 		return fmt.Errorf("a backup has 1 to %d images", MaxImages)
 	}
@@ -101,7 +101,7 @@ func (p Parcel) Check() error {
 		case len(i.Disk) > diskNameMax || !diskName.MatchString(i.Disk):
 			return errors.New("a disk is called vars, or disk and a number")
 		case len(i.Sum) != 2*len(digest{}) || !hexDigits.MatchString(i.Sum):
-			return errors.New("the sum of an image is a SHA-256 in hexadecimal digits")
+			return errors.New("an image's checksum must be a SHA-256 in hexadecimal digits")
 		case i.Bytes < ClusterBytes || i.Bytes > 2*MaxBytes:
 			return fmt.Errorf("an image has %d KiB to %d TiB", ClusterBytes>>10, 2*MaxBytes>>40)
 		case slices.ContainsFunc(p.Images[:k], func(o Piece) bool { return o.Disk == i.Disk }):
@@ -141,7 +141,7 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 			d.Has++
 		}
 	} else if len(folders) >= MaxSeries {
-		return nil, fmt.Errorf("%d series of the guest are here, which is the most: let its plan make longer ones", len(folders))
+		return nil, fmt.Errorf("the guest has reached the limit of %d backup chains here: schedule full backups less often", len(folders))
 	}
 	if p.Number > d.Has+1 {
 		return d, nil
@@ -166,13 +166,13 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 		return d, nil
 	}
 	if complete { // all its images are here, and yet it does not count
-		return nil, fmt.Errorf("backup %d in %s: %w, so the plan has to begin a new series", p.Number, d.folder, ErrDamaged)
+		return nil, fmt.Errorf("backup %d in %s: %w, so the plan must take a new full backup", p.Number, d.folder, ErrDamaged)
 	}
 	return d, f.keepOnly(p.Images)
 }
 
 // ErrMismatch says that a series can't be continued, because the stored image differs from the sender's.
-var ErrMismatch = errors.New("does not fit the backup of that number that is here, and copies are never replaced: the plan has to begin a new series")
+var ErrMismatch = errors.New("does not match the backup of that number that is here, and copies are never replaced: the plan must take a new full backup")
 
 func errOther(file string) error { return fmt.Errorf("%s %w", file, ErrMismatch) }
 
@@ -215,7 +215,7 @@ func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
 		k++
 	}
 	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
-		return errors.New("these are not the bytes that are missing next")
+		return errors.New("the data does not continue at the expected offset")
 	}
 	file, err := f.Dir.OpenFile(d.Images[k].waiting(), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -237,7 +237,7 @@ func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
 	for _, p := range d.Images {
 		said, err := f.inspect(ctx, d, p)
 		if err == nil && about != nil && said != *about {
-			err = fmt.Errorf("%w: it was not made together with the others", ErrDamaged)
+			err = fmt.Errorf("%w: it is from a different backup than the others", ErrDamaged)
 		}
 		if errors.Is(err, ErrNoBackup) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, ErrNoBackup)
@@ -270,9 +270,9 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 	case i.sum() != p.Sum || i.disks != len(d.Images):
 		return "", fmt.Errorf("%w: it is not what was announced", ErrDamaged)
 	case json.Unmarshal([]byte(i.about), new(Description)) != nil:
-		return "", fmt.Errorf("%w: it does not say what its guest is made of", ErrDamaged)
+		return "", fmt.Errorf("%w: it does not contain the guest's configuration", ErrDamaged)
 	case i.before != "" && !f.isBase(d, p, i):
-		return "", fmt.Errorf("%w: it builds on an image that is not here", ErrDamaged)
+		return "", fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
 	}
 	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
 	// Tables that name the same cluster again and again could have us read for days.
@@ -285,7 +285,7 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 		}
 	})
 	if left < 0 {
-		err = fmt.Errorf("%w: it names more data than it has", ErrDamaged)
+		err = fmt.Errorf("%w: it refers to more data than it contains", ErrDamaged)
 	}
 	return i.about, err
 }

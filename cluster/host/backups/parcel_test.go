@@ -99,7 +99,7 @@ func TestACopyCountsWhenItIsWholeAndIsNeverReplaced(t *testing.T) {
 	p.gives(err, "", 0)
 	at := int64(bytes.Index(data, []byte("oneoneone")))
 	flip(t, image, at)
-	p.gives(p.carry(one), "not as they were written", 0)
+	p.gives(p.carry(one), "checksum mismatch", 0)
 	flip(t, image, at)
 	p.gives(p.carry(one), "", 1)
 	p.gives(p.carry(two), "", 2)
@@ -118,14 +118,14 @@ func TestACopyCountsWhenItIsWholeAndIsNeverReplaced(t *testing.T) {
 		p.gives(os.Remove(filepath.Join(p.from, two.File(i))), "", 2)
 	}
 	p.gives(p.carry(p.backUp("bad")), "never replaced", 2)
-	p.gives(p.carry(p.backUp("worse")), "builds on an image that is not here", 2)
+	p.gives(p.carry(p.backUp("worse")), "depends on an image that is missing", 2)
 	more := two
 	more.Images = append([]Piece{{"disk1", ClusterBytes, strings.Repeat("0", 64)}}, two.Images...)
 	p.gives(p.carry(more), "never replaced", 2)
 	d, err := p.to.Expect(t.Context(), two)
 	p.gives(err, "", 2)
 	for _, at := range []int64{-1, 0, two.Images[0].Bytes} {
-		p.gives(p.to.Append(d, two.Images[0].Sum, at, []byte("x")), "not the bytes", 2)
+		p.gives(p.to.Append(d, two.Images[0].Sum, at, []byte("x")), "not continue at the expected offset", 2)
 	}
 	if got := read(t, filepath.Join(folder, "g-disk0.2.qcow2")); !bytes.HasPrefix(got, []byte("twotwo")) {
 		t.Errorf("the copy holds %q", got[:9])
@@ -208,5 +208,5 @@ func TestADamagedCopyIsNoBase(t *testing.T) {
 	_, err = p.to.Copies(t.Context(), map[string]time.Duration{held[0].Folder: 0})
 	p.gives(err, "", 0)
 	p.gives(p.carry(p.backUp("two")), "others come first", 0)
-	p.gives(p.carry(one), "begin a new series", 0)
+	p.gives(p.carry(one), "must take a new full backup", 0)
 }

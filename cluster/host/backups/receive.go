@@ -50,7 +50,7 @@ func Receive(set *Set, conn *os.File) error {
 				err = r.Answer(note, nil)
 			}
 		default:
-			err = fmt.Errorf("the process says something of kind %d, which this version does not know", h.Kind)
+			err = fmt.Errorf("the process sent a message of kind %d, which this version does not support", h.Kind)
 		}
 		if err != nil {
 			return errors.Join(err, r.Answer("", err))
@@ -85,7 +85,7 @@ type Memory interface {
 func (s *Set) takeMemory(h link.StreamHeader, data []byte) (err error) {
 	switch {
 	case s.Memory == nil:
-		err = errors.New("the process tells the guest's memory, which nobody has asked for")
+		err = errors.New("the process sent the guest's memory, which was not requested")
 	case h.Kind == link.StreamMoment:
 		s.Memory.Moment(time.Duration(h.Bytes))
 	default:

@@ -52,7 +52,7 @@ func DecodeRecipe(b []byte) (r Recipe, err error) {
 		n, b = int(be.Uint16(b)), b[2:]
 	}
 	if n == 0 || n > RecipeMax || len(b) < n*ingredientBytes {
-		return r, errors.New("the list of clusters is empty, too long or cut off")
+		return r, errors.New("the list of clusters is empty, too long or truncated")
 	}
 	for c := range slices.Chunk(b[:n*ingredientBytes], ingredientBytes) {
 		r.Clusters = append(r.Clusters, Ingredient{c[0] != 0, be.Uint32(c[1:]), [sumBytes]byte(c[5:])})
@@ -176,7 +176,7 @@ func (c *Cookbook) ingredient(i *image, inFile int64) (Ingredient, error) {
 func (c *Cookbook) Heard(r Recipe, made int64, lacks []bool) error {
 	passed := (c.At+made)/ClusterBytes - c.At/ClusterBytes
 	if len(lacks) != len(r.Clusters) || made < 0 || made > c.bytes-c.At || passed > int64(len(lacks)) || made == 0 && (r.Clusters[0].Sent || !lacks[0]) {
-		return errors.New("the other site's answer does not fit the clusters that it was asked for")
+		return errors.New("the other site's response does not match the requested clusters")
 	}
 	c.At, c.lacks = c.At+made, slices.Concat(lacks, c.lacks[min(len(lacks), len(c.lacks)):])[passed:]
 	return nil

@@ -31,7 +31,7 @@ func TestRecordedDamage(t *testing.T) {
 	flip(t, base, ClusterBytes)
 	_, err := Check(t.Context(), dir, nil)
 	s.ok(err)
-	if note := backup(t, dir, []string{"g-disk0"}, [][]byte{make([]byte, ClusterBytes)}); !strings.Contains(note, "the whole disk, because g-disk0.1.qcow2") {
+	if note := backup(t, dir, []string{"g-disk0"}, [][]byte{make([]byte, ClusterBytes)}); !strings.Contains(note, "full backup, because g-disk0.1.qcow2") {
 		t.Errorf("the next backup: %s", note)
 	}
 	damaged(true, true, false)

@@ -105,7 +105,7 @@ func lock(dir *os.Root, name string) (*os.File, error) {
 		}
 		mine, err := f.Stat()
 		if err == nil && !mine.Mode().IsRegular() {
-			err = fmt.Errorf("%s is no regular file", name)
+			err = fmt.Errorf("%s is not a regular file", name)
 		}
 		if err != nil {
 			f.Close()
@@ -121,7 +121,7 @@ func lock(dir *os.Root, name string) (*os.File, error) {
 		}
 		f.Close()
 	}
-	return nil, fmt.Errorf("somebody replaces %s all the time", name)
+	return nil, fmt.Errorf("another program keeps replacing %s", name)
 }
 
 func flock(f *os.File, how int) (err error) {
@@ -159,7 +159,7 @@ func list(dir *os.Root) (all []found, err error) {
 }
 
 // ErrUnknown says that the set has no such disk, or not such a place on it.
-var ErrUnknown = errors.New("the backup has no such disk, or not so large a one")
+var ErrUnknown = errors.New("the backup has no such disk, or it is smaller")
 
 // Resize begins the image of a disk. It is a full copy unless there is one that it can build on.
 func (s *Set) Resize(number int, size int64) error {
@@ -230,7 +230,7 @@ func (s *Set) Zero(number int, off, bytes int64) error {
 		return err
 	}
 	if off%ClusterBytes != 0 || bytes%ClusterBytes != 0 && off+bytes != d.writer.size {
-		return fmt.Errorf("zeros from %d to %d, which are no whole clusters", off, off+bytes)
+		return fmt.Errorf("zeros from %d to %d are not aligned to clusters", off, off+bytes)
 	}
 	return d.wrap(d.writer.Zero(off, bytes))
 }
@@ -303,7 +303,7 @@ func (s *Set) name() (string, error) {
 		}
 	}
 	if err := syncDir(s.dir, "."); err != nil {
-		return "", fmt.Errorf("make the names of the backup durable: %w", err)
+		return "", fmt.Errorf("sync the backup directory: %w", err)
 	}
 	if s.named = true; s.Stored != nil {
 		s.Stored()
@@ -336,7 +336,7 @@ func (s *Set) Made() (number int, bytes int64) {
 // rename gives a file a name that none has. Where there are no locks, another host may have made a backup meanwhile.
 func (s *Set) rename(from, to string) error {
 	if _, err := s.dir.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("another backup has made %s meanwhile", to))
+		return errors.Join(err, fmt.Errorf("another backup has created %s meanwhile", to))
 	}
 	return s.dir.Rename(from, to)
 }
@@ -345,7 +345,7 @@ func (s *Set) rename(from, to string) error {
 func (d *disk) note(name string) string {
 	text := fmt.Sprintf("%s: %d MiB", name, (d.writer.clusters*ClusterBytes+1<<20-1)>>20)
 	if d.writer.base == nil {
-		text += ", the whole disk"
+		text += ", full backup"
 		if d.why != "" {
 			text += ", because " + d.why
 		}
@@ -353,7 +353,7 @@ func (d *disk) note(name string) string {
 	}
 	text += " that differ from " + imageName(d.name, d.newest)
 	if d.writer.damage != nil {
-		text += fmt.Sprintf(". What has no readable sums was copied, too: %v", d.writer.damage)
+		text += fmt.Sprintf(". Blocks without readable checksums were also copied: %v", d.writer.damage)
 	}
 	return text
 }

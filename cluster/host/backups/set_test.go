@@ -90,7 +90,7 @@ func TestDirectoriesOfASeries(t *testing.T) {
 	if err := s.Resize(0, 5); err != nil {
 		t.Fatal(err)
 	}
-	if note, err := s.Finish(0); err != nil || !strings.Contains(note, "no regular file") {
+	if note, err := s.Finish(0); err != nil || !strings.Contains(note, "not a regular file") {
 		t.Errorf("a pipe in the place of the last image: %q, %v", note, err)
 	}
 }
@@ -99,12 +99,12 @@ func TestDirectoriesOfASeries(t *testing.T) {
 func TestWhatASeriesBuildsOn(t *testing.T) {
 	dir := t.TempDir()
 	backup(t, dir, []string{"d"}, [][]byte{make([]byte, 1024)})
-	if note := backup(t, dir, []string{"d"}, [][]byte{make([]byte, 512)}); !strings.Contains(note, "because d.1.qcow2 is of a larger disk") {
+	if note := backup(t, dir, []string{"d"}, [][]byte{make([]byte, 512)}); !strings.Contains(note, "because d.1.qcow2 is from a larger disk") {
 		t.Error(note)
 	}
 	for n := range MaxChain {
 		note := backup(t, dir, []string{"d"}, [][]byte{bytes.Repeat([]byte{byte(n + 1)}, 512)})
-		if full := strings.Contains(note, "builds on 127 others"); full != (n == MaxChain-1) {
+		if full := strings.Contains(note, "has reached the limit of 127 earlier backups in its chain"); full != (n == MaxChain-1) {
 			t.Fatalf("backup %d: %s", n, note)
 		}
 	}

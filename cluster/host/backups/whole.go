@@ -102,7 +102,7 @@ func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
 	w := &Whole{Number: number, Disks: map[string]*Chain{}}
 	if err := w.open(dir, all[number]); err != nil {
 		w.Close()
-		return nil, fmt.Errorf("backup %d is of no use, and `pollux disk check` says which ones are: %w", number, err)
+		return nil, fmt.Errorf("backup %d is unusable; `pollux disk check` lists the usable ones: %w", number, err)
 	}
 	return w, nil
 }
@@ -146,9 +146,9 @@ func (w *Whole) open(dir *os.Root, images map[string]string) error {
 		}
 		switch {
 		case i.disks != len(images):
-			return fmt.Errorf("it was of %d disks, and %d are here", i.disks, len(images))
+			return fmt.Errorf("it has %d disks, but %d were found", i.disks, len(images))
 		case i.about != first.about:
-			return fmt.Errorf("%s and %s were not made together", first.name, i.name)
+			return fmt.Errorf("%s and %s are from different backups", first.name, i.name)
 		}
 	}
 	if w.Time = first.description().Time; first.about == "" {

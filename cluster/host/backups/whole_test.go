@@ -92,11 +92,11 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 	if err := root.Remove("g-vars.2.qcow2"); err != nil {
 		t.Fatal(err)
 	}
-	fails("g", 0, "of 2 disks, and 1 are here")
+	fails("g", 0, "has 2 disks, but 1 were found")
 	if err := os.Rename(filepath.Join(other, "g-vars.1.qcow2"), filepath.Join(dir, "g-vars.1.qcow2")); err != nil {
 		t.Fatal(err)
 	}
-	fails("g", 1, "not made together")
+	fails("g", 1, "from different backups")
 	if !bytes.Equal(throughQEMU(t, filepath.Join(dir, "g-disk0.1.qcow2")), disk) {
 		t.Error("qemu-img reads another disk from an image with a description")
 	}

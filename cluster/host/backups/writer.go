@@ -252,9 +252,9 @@ func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
 func fits(base *Chain, size int64) string {
 	switch {
 	case base.Size() > size:
-		return fmt.Sprintf("%s is of a larger disk", base.images[0].name)
+		return fmt.Sprintf("%s is from a larger disk", base.images[0].name)
 	case len(base.images) == MaxChain:
-		return fmt.Sprintf("%s builds on %d others, which are as many as can be", base.images[0].name, MaxChain-1)
+		return fmt.Sprintf("%s has reached the limit of %d earlier backups in its chain", base.images[0].name, MaxChain-1)
 	}
 	return ""
 }

@@ -64,9 +64,9 @@ func alone(cfg *config.Config, d *blockdev.Device) error {
 				continue // a link that leads nowhere has no device
 			}
 			if filepath.Dir(filepath.Dir(other)) == deletedDir(cfg) {
-				return fmt.Errorf("%s leads to %s, which still has a disk of a deleted guest: if nobody needs it any more, remove %s", d.Path, d.Node(), filepath.Dir(other))
+				return fmt.Errorf("%s points to %s, which still holds a disk of a deleted guest: if it is no longer needed, remove %s", d.Path, d.Node(), filepath.Dir(other))
 			}
-			return fmt.Errorf("%s leads to %s, and so does %s: each disk needs a device of its own", d.Path, d.Node(), other)
+			return fmt.Errorf("%s points to %s, and so does %s: each disk needs a device of its own", d.Path, d.Node(), other)
 		}
 	}
 	return nil
@@ -83,17 +83,17 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):
-		return fmt.Errorf("look what %s holds: wipefs: %w: %s", d.Node(), err, plain.Text(strings.TrimSpace(string(exit.Stderr))))
+		return fmt.Errorf("inspect %s: wipefs: %w: %s", d.Node(), err, plain.Text(strings.TrimSpace(string(exit.Stderr))))
 	case err != nil:
-		return fmt.Errorf("look what %s holds: %w (wipefs is in the package util-linux)", d.Node(), err)
+		return fmt.Errorf("inspect %s: %w (wipefs is in the package util-linux)", d.Node(), err)
 	}
 	if holds := strings.Fields(string(out)); len(holds) > 0 {
 		slices.Sort(holds)
 		careful := ""
 		if d.Everywhere() != "" {
-			careful = ", and if it is not on storage that the guest's other host sees, too"
+			careful = ", and it is not on storage shared with the guest's other host"
 		}
-		return fmt.Errorf("%s leads to %s, which is not empty (%s), and this host's copy of the guest would overwrite it. If nobody needs what it holds%s: `wipefs --all %s`",
+		return fmt.Errorf("%s points to %s, which is not empty (%s), and this host's copy of the guest would overwrite it. If its contents are not needed%s: `wipefs --all %s`",
 			d.Path, d.Node(), plain.Text(strings.Join(slices.Compact(holds), ", ")), careful, plain.Shell(d.Path))
 	}
 	return nil

@@ -56,8 +56,8 @@ func TestDiskOnADevice(t *testing.T) {
 	}{
 		"as large":    {bytes: deviceBytes},
 		"larger":      {bytes: deviceBytes + 4<<20},
-		"smaller":     {bytes: deviceBytes - 4<<20, why: "has 12582912 bytes, and the guest's disk has 16777216"},
-		"not there":   {bytes: deviceBytes, spoil: func(t *testing.T, cfg *config.Config, _ string) { place(t, cfg, "g", "/dev/pollux-is-not-there") }, why: "and nothing is there"},
+		"smaller":     {bytes: deviceBytes - 4<<20, why: "has 12582912 bytes, but the guest's disk has 16777216"},
+		"not there":   {bytes: deviceBytes, spoil: func(t *testing.T, cfg *config.Config, _ string) { place(t, cfg, "g", "/dev/pollux-is-not-there") }, why: "which does not exist"},
 		"another one": {bytes: deviceBytes, spoil: markOf(`"device": "wwid naa.1"`), why: "is on another device (wwid naa.1)"},
 		"a file then": {bytes: deviceBytes, spoil: markOf(`"epoch": 1`), why: "is in a file"},
 		"mounted": {bytes: deviceBytes, spoil: func(t *testing.T, _ *config.Config, device string) {

@@ -155,7 +155,7 @@ type written struct {
 }
 
 // errDamaged says that a mark can't be understood.
-var errDamaged = errors.New("the mark is damaged")
+var errDamaged = errors.New("the disk's state file is damaged")
 
 // parseMark reads the mark of a disk; fs.ErrNotExist: there is none.
 func parseMark(disk string) (m written, err error) {
@@ -225,7 +225,7 @@ func readNumber(dir, note string) (uint64, error) {
 func notPlanted(path string, info fs.FileInfo) error {
 	user, err := Group(filepath.Dir(path)) // which is the guest's user, who may write there
 	if st, ok := info.Sys().(*syscall.Stat_t); err == nil && ok && user != 0 && st.Uid == user {
-		return fmt.Errorf("%s was written by the guest's process, which has no reason to: take the guest for compromised, and look at the file before you remove it", path)
+		return fmt.Errorf("%s was unexpectedly written by the guest's process: treat the guest as compromised, and inspect the file before you remove it", path)
 	}
 	return err
 }
@@ -254,7 +254,7 @@ func Group(path string) (uint32, error) {
 func makeDir(cfg *config.Config, a pact.Assignment, dir string) error {
 	created, err := Created(dir)
 	if err != nil {
-		return fmt.Errorf("look whose disks are here: %w", err)
+		return fmt.Errorf("identify the owner of the disks: %w", err)
 	}
 	if created != 0 && created != a.Created {
 		if err := SetAside(cfg, a.Guest, created); err != nil {
@@ -262,7 +262,7 @@ func makeDir(cfg *config.Config, a pact.Assignment, dir string) error {
 		}
 	}
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the guest's directory: %w", err)
+		return fmt.Errorf("create the guest's directory: %w", err)
 	}
 	if created != a.Created {
 		if len(a.Unproven) > 0 { // somebody's marker is looked for, and this host may have lost it
@@ -304,13 +304,13 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("look at disk %d: %w", number, err)
+			return fmt.Errorf("inspect disk %d: %w", number, err)
 		}
 		switch have, want := uint64(info.Size()), d.SizeBytes; {
 		case have > want:
-			return fmt.Errorf("%s has %d bytes, the guest's disk %d is to have %d: put a file of that size there", Path(dir, a.Spec, i), have, number, want)
+			return fmt.Errorf("%s has %d bytes, but the guest's disk %d needs %d: put a file of that size there", Path(dir, a.Spec, i), have, number, want)
 		case cutOff(Path(dir, a.Spec, i), d, have):
-			return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off; restore it", Path(dir, a.Spec, i), have, number, want)
+			return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated; restore it", Path(dir, a.Spec, i), have, number, want)
 		case have < want:
 			// A disk that was made larger, an image that an operator has put there for the first start, or a file that was just being made.
 			if err := os.Truncate(Path(dir, a.Spec, i), int64(want)); err != nil {
@@ -352,7 +352,7 @@ func putAside(path string) error {
 		err = durable.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
-		return fmt.Errorf("put %s aside, which an earlier disk of the guest has left: %w", path, err)
+		return fmt.Errorf("move aside %s, which is left from an earlier disk of the guest: %w", path, err)
 	}
 	return nil
 }
@@ -388,7 +388,7 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 	}
 	if _, err := os.Stat(filepath.Join(dir, trialFile)); err == nil {
 		if err := os.RemoveAll(dir); err != nil {
-			return fmt.Errorf("remove the disks of %s, which was there for a qualification: %w", guest, err)
+			return fmt.Errorf("remove the disks of the test guest %s: %w", guest, err)
 		}
 		return nil
 	}

@@ -197,7 +197,7 @@ func TestDiskSizes(t *testing.T) {
 	if err := os.Truncate(disk, 100); err != nil {
 		t.Fatal(err)
 	}
-	if err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "cut off") {
+	if err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "truncated") {
 		t.Errorf("a used disk that was cut off: %v", err)
 	}
 

@@ -36,11 +36,11 @@ func Images(cfg *config.Config, guest string, s pact.Spec) (list []string, err e
 		if _, err := os.Lstat(path + markSuffix); err == nil {
 			continue // a guest's
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("look whose %s is: %w", path, err)
+			return nil, fmt.Errorf("check the owner of %s: %w", path, err)
 		}
 		data, err := hasData(path)
 		if err != nil {
-			return nil, fmt.Errorf("look what %s holds: %w", path, err)
+			return nil, fmt.Errorf("inspect %s: %w", path, err)
 		}
 		if data {
 			list = append(list, path)
@@ -100,7 +100,7 @@ func KeepImages(ctx context.Context, cfg *config.Config, a pact.Assignment, even
 	}
 	for _, path := range list {
 		if info, err := os.Stat(path); err != nil {
-			return fmt.Errorf("look at an image: %w", err)
+			return fmt.Errorf("inspect an image: %w", err)
 		} else if !info.Mode().IsRegular() {
 			continue
 		}

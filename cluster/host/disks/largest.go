@@ -17,7 +17,7 @@ func Possible(dir string, bytes uint64) error {
 	f := os.NewFile(uintptr(fd), dir)
 	defer f.Close()
 	if err := f.Truncate(int64(bytes)); errors.Is(err, unix.EFBIG) || errors.Is(err, unix.EINVAL) {
-		return fmt.Errorf("the file system of %s has no files of %d bytes: give the guest several smaller disks, or a block device", dir, bytes)
+		return fmt.Errorf("the file system of %s does not support files of %d bytes: give the guest several smaller disks, or a block device", dir, bytes)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func OpenNew(dir string, number int, d pact.DiskSpec) (*os.File, error) {
 	}
 	if err = errors.Join(f.Truncate(int64(d.SizeBytes)), f.Sync(), durable.SyncDir(dir)); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("make %s %d bytes long: %w", path, d.SizeBytes, err)
+		return nil, fmt.Errorf("resize %s to %d bytes: %w", path, d.SizeBytes, err)
 	}
 	return f, nil
 }

@@ -54,7 +54,7 @@ func Name(s pact.Spec, i int) string { return strings.TrimSuffix(Path("", s, i),
 func Stage(cfg *config.Config, c pact.Command) (*Staged, error) {
 	s := &Staged{dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
 	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make room for the restored disks: %w", err)
+		return nil, fmt.Errorf("create the directory for the restored disks: %w", err)
 	}
 	return s, nil
 }
@@ -67,7 +67,7 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for restores that were under way: %w", err)
+		return nil, fmt.Errorf("look for interrupted restores: %w", err)
 	}
 	for _, e := range entries {
 		guest, id, named := strings.Cut(e.Name(), ".")
@@ -84,7 +84,7 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 		if failed == nil {
 			all = append(all, s)
 		} else {
-			err = errors.Join(err, fmt.Errorf("take up the restore in %s: %w", s.dir, failed))
+			err = errors.Join(err, fmt.Errorf("resume the restore in %s: %w", s.dir, failed))
 		}
 	}
 	return all, err
@@ -153,7 +153,7 @@ func (s *Staged) Wanted(a pact.Assignment) bool {
 }
 
 // ErrGivenUp says that somebody has removed staged disks.
-var ErrGivenUp = errors.New("the restored disks were removed before they were in their place: restore the guest again")
+var ErrGivenUp = errors.New("the restored disks were removed before they were in place: restore the guest again")
 
 // Install puts disks that are Wanted in the place of the guest's. tell hears how far the copying of one is, where it can't be moved.
 func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignment, tell func(done, all int64)) error {
@@ -182,11 +182,11 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 	}
 	for _, name := range s.Files {
 		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), tell); err != nil {
-			return fmt.Errorf("put the restored %s in its place: %w", name, err)
+			return fmt.Errorf("move the restored %s into place: %w", name, err)
 		}
 	}
 	if err := s.installMemory(ctx, dir, tell); err != nil {
-		return fmt.Errorf("put the snapshot's memory in its place: %w", err)
+		return fmt.Errorf("move the snapshot's memory into place: %w", err)
 	}
 	if err := errors.Join(durable.SyncDir(dir), s.there()); err != nil {
 		return err
@@ -226,7 +226,7 @@ func (s *Staged) mark(dir, state string) error {
 			err = durable.Rewrite(path+markSuffix, append(b, '\n'), 0o600)
 		}
 		if err != nil {
-			return fmt.Errorf("write the mark of %s: %w", path, err)
+			return fmt.Errorf("write the state file of %s: %w", path, err)
 		}
 	}
 	return nil
@@ -324,7 +324,7 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a pact.Assignment) err
 		if images, err := Images(cfg, a.Guest, a.Spec); err != nil {
 			return err
 		} else if len(images) > 0 {
-			return fmt.Errorf("%s is there already and has data: move it away, or choose another name for the guest", images[0])
+			return fmt.Errorf("%s already exists and has data: move it away, or choose another name for the guest", images[0])
 		}
 	}
 	return checkBlank(ctx, cfg, a)
@@ -349,7 +349,7 @@ func Open(cfg *config.Config, a pact.Assignment, i int) (backups.Raw, error) {
 	}
 	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && cutOff(path, d, uint64(info.Size())) {
 		f.Close()
-		return raw, fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was cut off", path, info.Size(), i, d.SizeBytes)
+		return raw, fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated", path, info.Size(), i, d.SizeBytes)
 	}
 	raw.File = f
 	return raw, nil

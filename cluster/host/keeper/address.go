@@ -40,6 +40,6 @@ func unreachable(addresses []string) string {
 	if len(addresses) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("no interface of this machine has %s (replication_address), as when the cable has no other end; the guest is protected once it is there",
+	return fmt.Sprintf("no local interface has %s (replication_address), possibly because the link has no carrier; the guest is protected once the address is up",
 		strings.Join(addresses, " or "))
 }

@@ -24,6 +24,6 @@ func (k *Keeper) settleAhead(fate plan.Fate) {
 	}
 	k.settled = true // after an error the next daemon tries again
 	if err := settle(k.host.Config.GuestDir(k.Guest)); err != nil {
-		k.log.Error("put away disks that were copied ahead", zap.Error(err))
+		k.log.Error("clean up pre-copied disks", zap.Error(err))
 	}
 }

@@ -249,7 +249,7 @@ func (h *Host) gone(k *Keeper, last pact.Assignment) {
 	}
 	if created != 0 {
 		if err := errors.Join(taps.Remove(last), disks.SetAside(h.Config, k.Guest, created)); err != nil {
-			h.Log.Error("put away a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
+			h.Log.Error("clean up a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
 		}
 	}
 	// Only now may a later guest of this name have a keeper: its taps and its directory have the same names.

@@ -327,13 +327,13 @@ func (k *Keeper) ended(p *process.Process) {
 	}
 	if bad {
 		detail := map[string]any{"what": "a data-plane process has ended", "process": p.Party.String(), "code": p.Code, "log": p.LogPath()}
-		note := fmt.Sprintf("the last process ended with code %d; %s says why", p.Code, p.LogPath())
+		note := fmt.Sprintf("the last process exited with code %d; see %s", p.Code, p.LogPath())
 		if words := p.LastWords(); words != "" {
 			detail["reason"] = words
-			note = fmt.Sprintf("the last process ended: %s (%s)", words, p.LogPath())
+			note = fmt.Sprintf("the last process exited: %s (%s)", words, p.LogPath())
 		} else if why := k.host.Memory.Killed(); why != "" && p.Code == process.CodeUnknown {
 			detail["reason"] = why
-			note = "the last process ended: " + why
+			note = "the last process exited: " + why
 		}
 		k.host.Records.Note(audit.Fault, k.Guest, k.last.Term, detail)
 		k.SetNote(note)
@@ -563,7 +563,7 @@ func (k *Keeper) dismiss(p plan.Steps, procs []*process.Process, a pact.Assignme
 				o.Kill() // it was to stop at once
 			}
 		case time.Since(known.unwanted) > Grace:
-			k.log.Warn("a process that is not wanted does not end; it is killed", zap.Stringer("process", o.Party))
+			k.log.Warn("killing an obsolete process that does not exit", zap.Stringer("process", o.Party))
 			o.Kill()
 		}
 	}

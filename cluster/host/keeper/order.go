@@ -82,7 +82,7 @@ func (k *Keeper) switchover() error {
 func (k *Keeper) tellPrimary(o link.Order) error {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() || a.Primary.Host != k.host.Config.Name {
-		return errors.New("the guest does not run on this host")
+		return errors.New("the guest is not running on this host")
 	}
 	p := k.Process(a.Primary)
 	if p == nil || !p.Ready() {
@@ -109,7 +109,7 @@ func (k *Keeper) tellCopy(o link.Order) error {
 func (k *Keeper) CopyHolder() (*process.Process, error) {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() {
-		return nil, errors.New("the guest does not run")
+		return nil, errors.New("the guest is not running")
 	}
 	party := a.Primary
 	if a.Primary.Host != k.host.Config.Name {

@@ -69,7 +69,7 @@ func (k *Keeper) beside(job func()) bool {
 
 func (k *Keeper) removeTaps(from int) {
 	if err := taps.RemoveFrom(k.Guest, from); err != nil {
-		k.log.Warn("remove the tap of a network card that is gone", zap.Error(err))
+		k.log.Warn("remove the tap of a NIC that is gone", zap.Error(err))
 	}
 }
 

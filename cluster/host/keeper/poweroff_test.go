@@ -39,7 +39,7 @@ func TestForceAfterPowerButtonIsNoTimeout(t *testing.T) {
 	var s stopping
 	s.next(time.Unix(100, 0), time.Minute)
 	s.byForce = true
-	if s.next(time.Unix(105, 0), time.Minute) != stopKills || s.forcedReason() != "it was stopped by force, as ordered" {
+	if s.next(time.Unix(105, 0), time.Minute) != stopKills || s.forcedReason() != "it was forced off on request" {
 		t.Error(s.forcedReason())
 	}
 }

@@ -59,7 +59,7 @@ func (k *Keeper) heard(s said) {
 // ask proposes what a process asks for, and gives it the answer.
 func (k *Keeper) ask(p *process.Process, c pact.Command) {
 	if why := mayAsk(p, c); why != "" {
-		k.log.Error("a process asks for what it may not", zap.Stringer("process", p.Party), zap.String("kind", string(c.Kind)), zap.String("reason", why))
+		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.Party), zap.String("kind", string(c.Kind)), zap.String("reason", why))
 		p.Answer(link.Answer{ID: c.ID, Unknown: why})
 		return
 	}
@@ -95,7 +95,7 @@ func (k *Keeper) ask(p *process.Process, c pact.Command) {
 		k.Nudge()
 	})
 	if !ok {
-		p.Answer(link.Answer{ID: c.ID, Unknown: "the daemon is ending"})
+		p.Answer(link.Answer{ID: c.ID, Unknown: "the daemon is stopping"})
 	}
 }
 
@@ -111,11 +111,11 @@ func mayAsk(p *process.Process, c pact.Command) string {
 	case c.ID == "":
 		return "the proposal has no ID"
 	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Halt != "":
-		return "that is not its to say"
+		return "it is not authorized to propose that"
 	}
 	switch c.Kind {
 	case pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Confirm, pact.SetClock, pact.Plug:
 		return ""
 	}
-	return fmt.Sprintf("%q is not a process's to propose", c.Kind)
+	return fmt.Sprintf("a process may not propose %q", c.Kind)
 }

@@ -52,13 +52,13 @@ func (h *Host) waitsFor(a pact.Assignment) string {
 	left, over := h.queue.patience(a, len(missing) > 0, time.Now())
 	names := strings.Join(missing, ", ")
 	if over {
-		h.Log.Warn("a guest starts without those that it should start after", zap.String("guest", a.Guest), zap.String("missing", names))
+		h.Log.Warn("a guest starts before its dependencies", zap.String("guest", a.Guest), zap.String("missing", names))
 		h.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": fmt.Sprintf("it has waited %v for other guests, and starts without them", StartPatience), "missing": names})
 	}
 	if left <= 0 {
 		return ""
 	}
-	return fmt.Sprintf("it starts after %s, and without that at the latest in %v", names, max(left.Round(time.Minute), time.Minute))
+	return fmt.Sprintf("it starts after %s, or in %v at the latest", names, max(left.Round(time.Minute), time.Minute))
 }
 
 // patience returns how long a guest goes on waiting while others are missing, and whether that time has just run out.

@@ -105,9 +105,9 @@ func (s *stopping) next(now time.Time, allowed time.Duration) stopStep {
 func (s *stopping) forcedReason() string {
 	waited := s.killed.Sub(s.began).Round(time.Second)
 	if s.byForce || s.pressed.IsZero() || waited == 0 {
-		return "it was stopped by force, as ordered"
+		return "it was forced off on request"
 	}
-	return fmt.Sprintf("it was stopped by force: it had not shut down %v after its power button was pressed", waited)
+	return fmt.Sprintf("it was forced off: it had not shut down %v after its power button was pressed", waited)
 }
 
 // standby is the state on a host that is not the primary. It keeps a pending order, because it may become the primary.
@@ -124,7 +124,7 @@ func unloggedStop(before, now pact.Assignment, forced string) string {
 	case !before.Runs() || now.Runs() || now.Restored.Term == now.Term:
 		return ""
 	case forced == "" && before.IsGone(before.Primary):
-		return "its process had already ended"
+		return "its process had already exited"
 	}
 	return forced
 }
@@ -192,8 +192,8 @@ func (k *Keeper) tellOverdue(a pact.Assignment, allowed time.Duration, overdue b
 		k.SetNote("")
 		return
 	}
-	why := fmt.Sprintf("the guest has not shut down within %v, and is still at work: it uses its processors, or writes to its disks, as when it installs updates", allowed)
-	k.SetNote(fmt.Sprintf("%s. It is not stopped by force meanwhile; `pollux guest stop %s --force` pulls its plug", why, plain.Shell(k.Guest)))
+	why := fmt.Sprintf("the guest has not shut down within %v, but is still using its vCPUs or writing to its disks, for example to install updates", allowed)
+	k.SetNote(fmt.Sprintf("%s. It is not forced off meanwhile; `pollux guest stop %s --force` powers it off", why, plain.Shell(k.Guest)))
 	k.host.Records.Note(audit.Operator, k.Guest, a.Term, map[string]any{"what": "the guest has more time to shut down", "reason": why})
 }
 
@@ -205,10 +205,10 @@ func (k *Keeper) askToShutDown(p *process.Process) {
 	if !k.host.Tasks.Begin(func() {
 		defer k.asks.Store(false)
 		if _, err := p.Agent(k.host.Tasks.Context(), "shutdown", 0); err != nil {
-			k.log.Info("the guest takes its time to shut down, and its agent can't be asked to do it", zap.Error(err))
+			k.log.Info("the guest is slow to shut down, and its agent can't be reached", zap.Error(err))
 			return
 		}
-		k.log.Info("the guest takes its time to shut down, and its agent has been asked to do it")
+		k.log.Info("the guest is slow to shut down, and its agent was asked to shut it down")
 		k.host.Records.Note(audit.Operator, k.Guest, 0, map[string]any{"what": "the guest's agent is asked to shut it down, since half of its time is over"})
 	}) {
 		k.asks.Store(false)
@@ -224,7 +224,7 @@ func (k *Keeper) endUndecided(now time.Time, p *process.Process) {
 	case k.stop.off.IsZero():
 		k.stop.off = now
 	case now.Sub(k.stop.off) > undecided:
-		k.log.Warn("the guest is off, and no majority takes note of it: its process is ended", zap.Stringer("process", p.Party))
+		k.log.Warn("the guest is off, and there is no quorum to record it: terminating its process", zap.Stringer("process", p.Party))
 		p.Kill()
 	}
 }

@@ -87,7 +87,7 @@ func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
 	h, _ := newHost(t)
 	k := newKeeper(h, "g") // without a loop
 	k.tellOverdue(pacttest.Guest(pacttest.Protected), 3*time.Minute, true)
-	if note, _ := k.Noted(); !strings.Contains(note, "within 3m0s, and is still at work") || !strings.Contains(note, "`pollux guest stop g --force`") {
+	if note, _ := k.Noted(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
 		t.Errorf("it says: %s", note)
 	}
 	k.tellOverdue(pacttest.Guest(pacttest.Protected), 3*time.Minute, false)

@@ -71,7 +71,7 @@ func (k *Keeper) clearImages(a pact.Assignment) {
 	k.saved.clearTo = upTo
 	k.host.Tasks.Begin(func() {
 		if err := disks.RemoveMemory(k.host.Config.GuestDir(k.Guest), upTo); err != nil {
-			k.log.Error("remove saved memory that is of no use any more", zap.Error(err))
+			k.log.Error("remove obsolete saved memory", zap.Error(err))
 		}
 	})
 }

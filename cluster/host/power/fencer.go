@@ -102,7 +102,7 @@ func (f *Fencer) run(ctx context.Context, host string, device device) {
 		why, needed := f.needed(ctx, host)
 		if !needed {
 			if f.finished(host, seen) {
-				tell(hostinfo.FenceNeedless, "its daemon says that it has stopped")
+				tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
 				return
 			}
 			continue // another guest was taken over from this host
@@ -126,7 +126,7 @@ func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bo
 		runs, err := f.holdout(ctx, host)
 		switch {
 		case err != nil:
-			why = "its daemon does not answer: " + err.Error()
+			why = "its daemon is not responding: " + err.Error()
 			if time.Since(heard) >= patience {
 				return why, true
 			}
@@ -178,7 +178,7 @@ func (f *Fencer) shoot(ctx context.Context, host string, device device, begun ti
 			return
 		}
 		if runs, err := f.holdout(ctx, host); err == nil && runs == "" {
-			tell(hostinfo.FenceNeedless, "its daemon says that it has stopped")
+			tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
 			return
 		}
 	}
@@ -201,7 +201,7 @@ func (f *Fencer) shoot(ctx context.Context, host string, device device, begun ti
 	case !device.cutsPower():
 		tell(hostinfo.FenceCutOff, "its agent does not switch power: the host may still run")
 	case err != nil:
-		tell(hostinfo.FenceOff, "it was off; on again it is not: "+err.Error())
+		tell(hostinfo.FenceOff, "it was powered off, but could not be powered on again: "+err.Error())
 	default:
 		tell(hostinfo.FenceOff, "")
 	}
@@ -242,7 +242,7 @@ func (f *Fencer) EndLeftovers(out []pact.Out) {
 		if o.Kind != pact.OutFencing || o.By != f.p.Host || len(f.losers(o.Host)) > 0 {
 			continue
 		}
-		f.p.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon ended while it was fencing; whether the host was powered off is not known"})
+		f.p.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon stopped while fencing; it is unknown whether the host was powered off"})
 		f.release(f.p.Tasks.Context(), o.Host)
 	}
 }

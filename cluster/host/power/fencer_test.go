@@ -159,7 +159,7 @@ func (s *scene) propose(_ context.Context, c pact.Command) (v pact.Verdict, err 
 		s.mu.Lock()
 		s.silent, s.stopsAfter = false, time.Nanosecond // meanwhile the host is back
 		s.mu.Unlock()
-		return v, errors.New("the outcome is not known")
+		return v, errors.New("the outcome is unknown")
 	}
 	return pact.Verdict{Applied: true}, nil
 }
@@ -170,7 +170,7 @@ func TestFencer(t *testing.T) {
 		when config.FenceWhen
 		want string
 	}{
-		"a host that is silent": {
+		"a host that does not respond": {
 			s:    &scene{silent: true},
 			want: "a waiting g after 0s, permit a, a fencing g after 5s, switch off, a off g after 5s, release a",
 		},
@@ -292,7 +292,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 			if word, err := f.Word(t.Context(), "a"); !strings.Contains(fmt.Sprint(word, err), want) {
 				t.Errorf("%+v: the operator's word that it is off: %q %v", c, word, err)
 			}
-			if word, err := f.Word(t.Context(), "x"); err != nil || word != "the operator's word: x is off" {
+			if word, err := f.Word(t.Context(), "x"); err != nil || word != "confirmed by the operator: x is off" {
 				t.Errorf("a host without a device: %q %v", word, err)
 			}
 		})

@@ -34,7 +34,7 @@ func (f *Fencer) Check(o Order) error {
 	}
 	for _, a := range f.p.Guests() {
 		if a.Runs() && a.Primary.Host == o.Host && !a.IsGone(a.Primary) {
-			return fmt.Errorf("%w: %s is the primary of guest %s; switch it over first, or order it with --even-primary", refusal.ErrRefused, o.Host, a.Guest)
+			return fmt.Errorf("%w: %s is the primary of guest %s; switch it over first, or use --even-primary", refusal.ErrRefused, o.Host, a.Guest)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func (f *Fencer) cut(ctx context.Context, device agent.Levels, o Order) error {
 		return err
 	}
 	if !o.EvenPrimary {
-		refused, err := f.permit(ctx, o.Host, "an operator's order")
+		refused, err := f.permit(ctx, o.Host, "an operator's request")
 		if refused == "" { // permitted, or the answer was lost
 			defer func() {
 				ctx, cancel := context.WithTimeout(f.p.Tasks.Context(), releaseWithin) // ctx may have ended with the operator's connection
@@ -85,7 +85,7 @@ func (f *Fencer) cut(ctx context.Context, device agent.Levels, o Order) error {
 			return fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
 		}
 	}
-	by := "by order of " + operators.Name(o.Operator)
+	by := "requested by " + operators.Name(o.Operator)
 	f.tell(o.Host, hostinfo.FenceShooting, Loser{}, by)
 	if err := device.Cut(ctx); err != nil {
 		f.tell(o.Host, hostinfo.FenceFailed, Loser{}, err.Error())
@@ -103,7 +103,7 @@ func (f *Fencer) cut(ctx context.Context, device agent.Levels, o Order) error {
 func (f *Fencer) ask(ctx context.Context, host string, device agent.Levels) (agent.Power, error) {
 	is, err := device.Status(ctx)
 	if err == nil && !device.CutPower() {
-		is, err = "", fmt.Errorf("%s does not switch power: it says %q of something else, and the host may run", device.Name(), is)
+		is, err = "", fmt.Errorf("%s does not switch power: its status %q refers to something else, and the host may be running", device.Name(), is)
 	}
 	if err == nil {
 		f.probes.note(host, "", time.Now())
@@ -115,7 +115,7 @@ func (f *Fencer) ask(ctx context.Context, host string, device agent.Levels) (age
 // Word returns the reason that is logged when an operator declares a host off. If this host has a device that controls the other one's power, Word
 // asks it, and refuses if the host is on.
 func (f *Fencer) Word(ctx context.Context, host string) (string, error) {
-	word := "the operator's word: " + host + " is off"
+	word := "confirmed by the operator: " + host + " is off"
 	if d, ok := f.devices[host]; !ok || !d.cutsPower() {
 		return word, nil
 	}
@@ -126,7 +126,7 @@ func (f *Fencer) Word(ctx context.Context, host string) (string, error) {
 	case info.Error != "":
 		return word + "; the fence agent could not confirm it: " + info.Error, nil
 	case info.Power != string(agent.PowerOff):
-		return "", fmt.Errorf("%w: the fence agent says that %s is on; power it off first: `pollux fence test %s --off`", refusal.ErrRefused, host, plain.Shell(host))
+		return "", fmt.Errorf("%w: the fence agent reports that %s is on; power it off first: `pollux fence test %s --off`", refusal.ErrRefused, host, plain.Shell(host))
 	}
 	return "confirmed by the fence agent: " + host + " is off", nil
 }

@@ -35,7 +35,7 @@ func (s systemd) stops(ctx context.Context) (bool, error) {
 	state := strings.TrimSpace(string(out))
 	var exit *exec.ExitError // systemctl fails for every state except "running"
 	if state == "" || err != nil && !errors.As(err, &exit) {
-		return false, errors.Join(errors.New("systemd does not say whether the machine shuts down"), err)
+		return false, errors.Join(errors.New("can't query systemd whether the host is shutting down"), err)
 	}
 	return state == "stopping", nil
 }

@@ -33,7 +33,7 @@ const (
 )
 
 // errSilent is what a probe has found that was never answered.
-var errSilent = errors.New("no answer")
+var errSilent = errors.New("no response")
 
 // Target is a fork as probes reach it.
 type Target struct {
@@ -78,7 +78,7 @@ func (t Target) try(ctx context.Context, p drill.Probe) error {
 		return err
 	})
 	if errors.Is(err, unix.EHOSTUNREACH) {
-		return fmt.Errorf("nobody has the address %v on that card", t.Address)
+		return fmt.Errorf("the address %v does not respond on that NIC", t.Address)
 	}
 	if err != nil {
 		return err
@@ -101,9 +101,9 @@ func get(conn net.Conn, p drill.Probe) error {
 		answer, err := http.ReadResponse(from, q) //nolint:bodyclose // to close it would read it; the connection is closed
 		switch {
 		case err != nil:
-			return errors.New("the answer is not one of HTTP, or is cut off")
+			return errors.New("the response is not HTTP, or is truncated")
 		case answer.StatusCode >= http.StatusBadRequest:
-			return fmt.Errorf("the server answers with status %d", answer.StatusCode)
+			return fmt.Errorf("the server returned status %d", answer.StatusCode)
 		case answer.StatusCode >= http.StatusOK:
 			return nil
 		}

@@ -96,7 +96,7 @@ func TestHTTP(t *testing.T) {
 		path  string
 		tries int
 		err   string
-	}{{"/", 1, "<nil>"}, {"/login", 1, "<nil>"}, {"/slow", 2, "<nil>"}, {"/hangs", 2, "the server answers with status 503"}} {
+	}{{"/", 1, "<nil>"}, {"/login", 1, "<nil>"}, {"/slow", 2, "<nil>"}, {"/hangs", 2, "the server returned status 503"}} {
 		err := to.Await(ctx, drill.Probe{Port: 80, URL: &url.URL{Scheme: "http", Host: "ehr.invalid", Path: c.path}})
 		if fmt.Sprint(err) != c.err || len(tries) != c.tries {
 			t.Errorf("%s: %v after %d tries", c.path, err, len(tries))

@@ -37,7 +37,7 @@ func (m *NewMemory) Write(p []byte) (int, error) { return io.MultiWriter(&m.file
 // Finish makes it durable.
 func (m *NewMemory) Finish() error {
 	if m.file.Written == 0 {
-		return errors.New("the guest's process has not told its memory")
+		return errors.New("the guest's process did not send its memory")
 	}
 	if err := m.file.File.Sync(); err != nil {
 		return err

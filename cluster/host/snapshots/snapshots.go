@@ -114,7 +114,7 @@ func (s *Shelf) Begin() (dir string, err error) {
 		dir, err = os.MkdirTemp(s.dir, partial)
 	}
 	if err != nil {
-		return "", fmt.Errorf("make room for a snapshot: %w", err)
+		return "", fmt.Errorf("create the directory for a snapshot: %w", err)
 	}
 	return dir, nil
 }
@@ -143,7 +143,7 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 		err = durable.Rename(dir, s.Path(n))
 	}
 	if err != nil {
-		return n, fmt.Errorf("keep the snapshot %s: %w", n.Name, err)
+		return n, fmt.Errorf("save the snapshot %s: %w", n.Name, err)
 	}
 	s.add(n)
 	return n, nil

@@ -24,7 +24,7 @@ func Open(cfg *config.Config, a pact.Assignment, number int, n pact.NetSpec) (qu
 	link, err := netlink.LinkByName(name)
 	tap, ok := link.(*netlink.Tuntap)
 	if !ok {
-		return nil, errors.Join(fmt.Errorf("%s is no tap", name), err)
+		return nil, errors.Join(fmt.Errorf("%s is not a tap", name), err)
 	}
 	flags := uint16(unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_VNET_HDR) | uint16(tap.Flags&netlink.TUNTAP_MULTI_QUEUE)
 	for range pairs {

@@ -42,7 +42,7 @@ func Prepare(cfg *config.Config, a pact.Assignment) ([]string, error) {
 	for i, n := range a.Spec.Nets {
 		name := Name(a.Guest, i)
 		if err := prepareTap(name, cfg.Bridge(n.Bridge), n, n.QueuePairs(a.Spec.CPUs)); err != nil {
-			return nil, fmt.Errorf("network card %d: %w", i, err)
+			return nil, fmt.Errorf("NIC %d: %w", i, err)
 		}
 		names = append(names, name)
 	}
@@ -54,16 +54,16 @@ func FindBridge(bridge string, n pact.NetSpec) (netlink.Link, error) {
 	alias := n.Bridge
 	br, err := netlink.LinkByName(bridge)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		return nil, fmt.Errorf("this host has no bridge %q (for %q): make it (`ip link add %s type bridge`), or map %q to another under [bridges]", bridge, alias, plain.Shell(bridge), alias)
+		return nil, fmt.Errorf("this host has no bridge %q (for %q): create it (`ip link add %s type bridge`), or map %q to another under [bridges]", bridge, alias, plain.Shell(bridge), alias)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look for the bridge %q: %w", bridge, err)
 	}
 	if br.Type() != "bridge" {
-		return nil, fmt.Errorf("%q is no bridge but a %s; map %q to a bridge under [bridges]", bridge, br.Type(), alias)
+		return nil, fmt.Errorf("%q is not a bridge but a %s; map %q to a bridge under [bridges]", bridge, br.Type(), alias)
 	}
 	if have := br.Attrs().MTU; n.MTU > have {
-		return nil, fmt.Errorf("the bridge %q has an MTU of %d, the guest's network card one of %d: raise the bridge's (`ip link set %s mtu %d`), or create the guest with less",
+		return nil, fmt.Errorf("the bridge %q has an MTU of %d, the guest's NIC %d: raise the bridge's (`ip link set %s mtu %d`), or create the guest with a lower one",
 			bridge, have, n.MTU, plain.Shell(bridge), n.MTU)
 	}
 	return br, nil
@@ -168,7 +168,7 @@ func YieldAddress(tap, bridge netlink.Link, guest string) error {
 	}
 	if bytes.Equal(have, bridge.Attrs().HardwareAddr) {
 		if err := netlink.LinkSetHardwareAddr(bridge, have); err != nil { // what was set does not change with the ports
-			return fmt.Errorf("have the bridge %s keep its address: %w", bridge.Attrs().Name, err)
+			return fmt.Errorf("pin the MAC address of the bridge %s: %w", bridge.Attrs().Name, err)
 		}
 	}
 	if err := netlink.LinkSetHardwareAddr(tap, mac); err != nil {
@@ -199,7 +199,7 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 	tap, err := netlink.LinkByName(name)
 	if old, ok := tap.(*netlink.Tuntap); ok && err == nil && old.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 != multi {
 		if err := netlink.LinkDel(tap); err != nil {
-			return nil, fmt.Errorf("remove the tap %s, which has not the right number of queues: %w", name, err)
+			return nil, fmt.Errorf("remove the tap %s, which has the wrong number of queues: %w", name, err)
 		}
 		tap, err = netlink.LinkByName(name)
 	}
@@ -214,7 +214,7 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 			t.Queues = 1
 		}
 		if err := netlink.LinkAdd(t); err != nil {
-			return nil, fmt.Errorf("make the tap %s: %w", name, err)
+			return nil, fmt.Errorf("create the tap %s: %w", name, err)
 		}
 		for _, f := range t.Fds {
 			f.Close()

@@ -77,7 +77,7 @@ func TestTaps(t *testing.T) {
 	}
 	if err := netlink.LinkAdd(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "dummy9"}}); err == nil {
 		cfg.Bridges["lan"] = "dummy9"
-		if _, err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "is no bridge") {
+		if _, err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "is not a bridge") {
 			t.Errorf("on something else: %v", err)
 		}
 	}

@@ -68,7 +68,7 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 		s := &sights[i]
 		if sign := b.leadsOut(name, found[i], elsewhere); !s.Cabled && sign != "" {
 			if s.Told = true; s.Reason == uplink.NoCable {
-				s.Reason += "; one belongs there, since " + sign + ": does its card have another name now?"
+				s.Reason += "; one is expected, since " + sign + ": was its NIC renamed?"
 			}
 		}
 		all[name] = *s
@@ -157,9 +157,9 @@ func (t trial) tell(s *diagnosis.NetworkSight) {
 	case t.err != nil:
 		s.Reason, s.Sure = t.err.Error(), false
 	case t.alone:
-		s.Reason, s.Sure = fmt.Sprintf("%v answers the host and not its guests: something drops their frames between the bridge and its cable", t.whose), false
+		s.Reason, s.Sure = fmt.Sprintf("%v responds to the host but not to its guests: their frames are dropped between the bridge and its uplink", t.whose), false
 	case !t.answers:
-		s.Reason, s.Sure = fmt.Sprintf("%v does not answer", t.whose), false
+		s.Reason, s.Sure = fmt.Sprintf("%v is not responding", t.whose), false
 	}
 	s.Warning = t.filter // of IPv6
 }
@@ -168,7 +168,7 @@ func (t trial) tell(s *diagnosis.NetworkSight) {
 func (b *bridges) leadsOut(name string, is uplink.Bridge, elsewhere map[string]string) string {
 	switch {
 	case b.cfg.Network.Probe[name].IsValid():
-		return fmt.Sprintf("%v is to answer behind it ([network] probe)", b.cfg.Network.Probe[name])
+		return fmt.Sprintf("%v should be reachable through it ([network] probe)", b.cfg.Network.Probe[name])
 	case elsewhere[name] != "":
 		return "this network has one on " + elsewhere[name]
 	case is.Link != nil && len(is.Ports) == 0 && uplink.Routed(is.Link):

@@ -25,11 +25,11 @@ func TestTrials(t *testing.T) {
 	}{
 		"nobody was asked":         {trial{}, "", ""},
 		"an answer":                {trial{whose: router, answers: true}, "", ""},
-		"no answer":                {trial{whose: router}, "10.0.0.1 does not answer", ""},
+		"no answer":                {trial{whose: router}, "10.0.0.1 is not responding", ""},
 		"the question failed":      {trial{whose: router, err: errors.New("no buffers")}, "no buffers", ""},
-		"the host alone is heard":  {trial{whose: router, alone: true}, "10.0.0.1 answers the host and not its guests", ""},
+		"the host alone is heard":  {trial{whose: router, alone: true}, "10.0.0.1 responds to the host but not to its guests", ""},
 		"IPv6 is filtered":         {trial{whose: router, answers: true, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "", "a filter"},
-		"IPv6, and no answer":      {trial{whose: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "does not answer", "a filter"},
+		"IPv6, and no answer":      {trial{whose: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "is not responding", "a filter"},
 		"IPv4 is filtered, and so": {trial{whose: router, dropped: []uplink.Traffic{uplink.IPv4, uplink.IPv6}, filter: "a filter"}, "a filter", ""},
 	} {
 		s := diagnosis.NetworkSight{Cabled: true, Sure: true}
@@ -102,12 +102,12 @@ func TestAPortForTrials(t *testing.T) {
 		t.Errorf("the cable is gone: %+v", is)
 	}
 	now += time.Minute
-	const want = uplink.NoCable + "; one belongs there, since this network has one on b: does its card have another name now?"
+	const want = uplink.NoCable + "; one is expected, since this network has one on b: was its NIC renamed?"
 	if is := look(map[string]string{"inside": "b"})["inside"]; is.State != fencing.Lost || !is.Told || is.Reason != want {
 		t.Errorf("another host has a cable for it: %+v", is)
 	}
 	cfg.Network.Probe = map[string]netip.Addr{"lan": netip.MustParseAddr("10.0.0.1")}
-	if is := look(nil)["lan"]; !strings.Contains(is.Reason, "one belongs there, since 10.0.0.1 is to answer") {
+	if is := look(nil)["lan"]; !strings.Contains(is.Reason, "one is expected, since 10.0.0.1 should be reachable") {
 		t.Errorf("an answer is expected behind it: %+v", is)
 	}
 }

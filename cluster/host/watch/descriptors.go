@@ -10,7 +10,7 @@ import (
 
 // Descriptors returns a warning if this process can't open more files or connections, or soon can't, else "".
 func Descriptors() string {
-	const remedy = "raise LimitNOFILE= of its service, or fs.file-max, or find who takes them"
+	const remedy = "raise LimitNOFILE= of its service, or fs.file-max, or find the process that uses them"
 	open, err := os.ReadDir("/proc/self/fd")
 	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
 		return "no file descriptor is left: " + remedy
@@ -20,7 +20,7 @@ func Descriptors() string {
 		return ""
 	}
 	if n := uint64(len(open)); n >= limit.Cur-limit.Cur/10 {
-		return fmt.Sprintf("%d of %d file descriptors are taken: %s", n, limit.Cur, remedy)
+		return fmt.Sprintf("%d of %d file descriptors are in use: %s", n, limit.Cur, remedy)
 	}
 	return ""
 }

@@ -60,7 +60,7 @@ func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now()}
 	if b, err := os.ReadFile(r.file); err == nil {
 		if err := json.Unmarshal(b, &r.trends); err != nil {
-			log.Warn("how file systems have filled up is not known any more", zap.String("file", r.file), zap.Error(err))
+			log.Warn("the disk usage history is lost", zap.String("file", r.file), zap.Error(err))
 			r.trends = nil
 		}
 	}
@@ -132,7 +132,7 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 func findRoom(path string) (f found, err error) {
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil {
-		return f, fmt.Errorf("look at %s: %w", path, err)
+		return f, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	dir := path
 	switch file.Mode & unix.S_IFMT {
@@ -141,11 +141,11 @@ func findRoom(path string) (f found, err error) {
 		dir = filepath.Dir(path)
 		f.wants = uint64(max(0, file.Size-file.Blocks*512))
 	default:
-		return f, fmt.Errorf("%s is no file", path)
+		return f, fmt.Errorf("%s is not a file", path)
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
-		return f, fmt.Errorf("ask for the room in %s: %w", path, err)
+		return f, fmt.Errorf("check the free space in %s: %w", path, err)
 	}
 	size := uint64(st.Bsize)
 	f.device = file.Dev

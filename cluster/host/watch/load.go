@@ -61,11 +61,11 @@ func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[pact.Party]*hostin
 func (l *Load) Look(now time.Duration, processes map[pact.Party]hostinfo.Usage) error {
 	fs, err := procfs.NewFS(l.proc)
 	if err != nil {
-		return fmt.Errorf("look at this host's load: %w", err)
+		return fmt.Errorf("inspect this host's load: %w", err)
 	}
 	stat, err := fs.Stat()
 	if err != nil {
-		return fmt.Errorf("read this host's processor time: %w", err)
+		return fmt.Errorf("read this host's CPU time: %w", err)
 	}
 	c, memory := stat.CPUTotal, ReadMemory(l.proc)
 	busy := c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal // User includes guests

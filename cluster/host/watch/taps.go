@@ -122,7 +122,7 @@ func (t *guestTaps) look(links links, states states, guests []pact.Assignment, r
 						}
 					}
 					if k.vlans = vlans[int32(tap.Attrs().Index)]; len(k.vlans) == 0 { // a new port has one, unless the bridge is configured otherwise
-						s.Reason = fmt.Sprintf("%s tells VLANs apart, and the guest's tap %s is in none: `bridge vlan add dev %s vid NUMBER pvid untagged`", bridgeName, name, plain.Shell(name))
+						s.Reason = fmt.Sprintf("%s filters VLANs, and the guest's tap %s is in none: `bridge vlan add dev %s vid NUMBER pvid untagged`", bridgeName, name, plain.Shell(name))
 					}
 				}
 			}
@@ -157,17 +157,17 @@ func silence(tap, bridge netlink.Link, name, bridgeName string, mtu int, states 
 	case bridge == nil:
 		return fmt.Sprintf("there is no bridge %s", bridgeName), false
 	case tap == nil:
-		return fmt.Sprintf("somebody has deleted its tap %s: while the guest runs on its other host, end its process here (`pollux guest status` has the PID); the next one gets another tap", name), false
+		return fmt.Sprintf("its tap %s was deleted: while the guest runs on its other host, kill its process here (`pollux guest status` shows the PID); the next one gets a new tap", name), false
 	case bridge.Attrs().RawFlags&unix.IFF_UP == 0:
-		return fmt.Sprintf("the bridge %s is switched off: `ip link set %s up`", bridgeName, plain.Shell(bridgeName)), false
+		return fmt.Sprintf("the bridge %s is down: `ip link set %s up`", bridgeName, plain.Shell(bridgeName)), false
 	case tap.Attrs().RawFlags&unix.IFF_UP == 0:
-		return fmt.Sprintf("its tap %s is switched off: `ip link set %s up`", name, plain.Shell(name)), false
+		return fmt.Sprintf("its tap %s is down: `ip link set %s up`", name, plain.Shell(name)), false
 	case mtu > bridge.Attrs().MTU:
 		return fmt.Sprintf("the bridge %s has an MTU of %d now, and the guest sends frames of %d bytes, which get lost: `ip link set %s mtu %d`", bridgeName, bridge.Attrs().MTU, mtu, plain.Shell(bridgeName), mtu), false
 	}
 	switch states[tap.Attrs().Index] {
 	case uplink.Listening, uplink.Learning:
-		return fmt.Sprintf("the spanning tree protocol of %s lets nothing through its new port yet, which takes up to 30 s", bridgeName), true
+		return fmt.Sprintf("the spanning tree protocol of %s is not forwarding on its new port yet, which takes up to 30 s", bridgeName), true
 	case uplink.Blocking:
 		return fmt.Sprintf("the spanning tree protocol of %s blocks its port %s: the guest bridges two of its networks, or has a loop", bridgeName, name), false
 	}
@@ -201,7 +201,7 @@ func joinVLANs(tap, bridge netlink.Link, vlans []*nl.BridgeVlanInfo) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("put the tap %s into the VLANs of %s in which it was: %w", tap.Attrs().Name, bridge.Attrs().Name, err)
+		return fmt.Errorf("restore the VLANs of the tap %s on %s: %w", tap.Attrs().Name, bridge.Attrs().Name, err)
 	}
 	return nil
 }

@@ -173,7 +173,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 	}
 	other := uplinktest.Bridge(t, "br1")
 	uplinktest.Must(t, netlink.LinkSetMaster(uplinktest.Find(t, h.tap), other))
-	if back, card := h.look(); back || h.on() != other.Attrs().Index || !strings.Contains(card.Warning, "another bridge than br0") {
+	if back, card := h.look(); back || h.on() != other.Attrs().Index || !strings.Contains(card.Warning, "is not on bridge br0") {
 		t.Errorf("an operator has put it elsewhere: %v %+v", back, card)
 	}
 }
@@ -210,7 +210,7 @@ func TestSilentCards(t *testing.T) {
 	h.waits("")
 	link := uplinktest.Find(t, h.tap)
 	uplinktest.Must(t, netlink.LinkSetDown(link))
-	if card := h.waits("tap " + h.tap + " is switched off"); card.State == fencing.Lost {
+	if card := h.waits("tap " + h.tap + " is down"); card.State == fencing.Lost {
 		t.Errorf("after a moment: %+v", card)
 	}
 	h.now += time.Minute
@@ -219,14 +219,14 @@ func TestSilentCards(t *testing.T) {
 	}
 	uplinktest.Must(t, netlink.LinkSetUp(link))
 	uplinktest.Must(t, netlink.LinkSetDown(uplinktest.Find(t, "br0")))
-	h.waits("bridge br0 is switched off")
+	h.waits("bridge br0 is down")
 	uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "br0")))
 	h.guest.Spec.Nets[0].MTU = 9000
 	h.waits("MTU of 1500")
 	h.guest.Spec.Nets[0].MTU = 0
 	h.waits("")
 	uplinktest.Must(t, netlink.LinkDel(link))
-	h.waits("deleted its tap")
+	h.waits("was deleted")
 }
 
 // A guest is in a VLAN of the operator's choice, also after the bridge was made anew, or the card's cable was pulled.
@@ -276,7 +276,7 @@ func TestATapInVLANs(t *testing.T) {
 // The spanning tree keeps a port silent when it gets a carrier. That happens once, and not with each process of the guest.
 func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 	h := newCardsHost(t, "stp_state", "1", "forward_delay", "200")
-	if card := h.waits("spanning tree protocol of br0 lets nothing through"); card.State == fencing.Lost {
+	if card := h.waits("spanning tree protocol of br0 is not forwarding on"); card.State == fencing.Lost {
 		t.Errorf("that passes by itself: %+v", card)
 	}
 	h.waits("")

@@ -68,7 +68,7 @@ func (w *Networks) Look(guests []pact.Assignment, runs map[string]bool, elsewher
 	}
 	if err != nil && err.Error() != w.failed {
 		w.failed = err.Error()
-		w.log.Error("the networks of guests are not watched as they should be", zap.Error(err))
+		w.log.Error("guest network monitoring has failed", zap.Error(err))
 	}
 	return announce
 }

@@ -129,7 +129,7 @@ func (l *list) report(member string, t hostinfo.Task) {
 func (l *list) progress(t *Task, lane Lane, r hostinfo.Task) {
 	t.run(lane, "")
 	if t.Detail, t.Percent = r.Detail, Share(r.Done, r.Of); r.Detail == "" && r.Of > 0 {
-		t.Detail = fmt.Sprintf("%d of %d guests are through", r.Done, r.Of)
+		t.Detail = fmt.Sprintf("%d of %d guests are done", r.Done, r.Of)
 	} else if lane == Power || lane == Move || lane == Copy {
 		t.Detail = l.Guests[t.Guest]
 	}
@@ -178,9 +178,9 @@ func (l *list) settle() map[key]*Task {
 func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 	switch m, answers := l.Members[t.Member]; {
 	case !answers:
-		t.State, t.Detail = Unknown, t.Member+" has taken the order, and does not answer"
+		t.State, t.Detail = Unknown, t.Member+" accepted the request and is not responding"
 	case request == nil && m.At.After(t.Began):
-		t.State, t.Detail = Unknown, t.Member+" has taken the order, and is not busy with it any more: its daemon may have ended"
+		t.State, t.Detail = Unknown, t.Member+" accepted the request but is no longer working on it: its daemon may have exited"
 	case request != nil && request.Of > 0: // until level 4
 		l.progress(t, Steps, *request)
 	case long(t.Lane) || t.Lane == Maintenance || t.Lane == ReplicaMove: // there is nothing to stop unless Work shows it
@@ -195,7 +195,7 @@ func (l *list) unreported(t *Task) {
 	host, recent := cmp.Or(t.Host, t.Member), l.Now.Sub(t.Ended).Abs() < lag
 	t.State, t.Detail, t.Ended = Unknown, host+" recorded no outcome: its daemon has restarted, or ran release 0.3.0", time.Time{}
 	if _, answers := l.Members[host]; !answers {
-		t.Detail = host + " does not answer"
+		t.Detail = host + " is not responding"
 	} else if recent {
 		l.progress(t, t.Lane, hostinfo.Task{})
 	}

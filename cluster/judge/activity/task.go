@@ -92,14 +92,14 @@ const (
 
 // stops are for the lanes whose work has an order that ends it. The roles are those of these orders.
 var stops = map[Lane]Stop{
-	Disks:         {"What was copied is thrown away, and the guest keeps the disks that it has", roleFor("cancel-disk-job")},
-	Backup:        {"This backup is given up. Earlier ones stay", roleFor("backup-stop")},
-	PlannedBackup: {"This backup is given up, and not tried again before its next time. Earlier ones stay", roleFor("backup-stop")},
-	Drill:         {"The drill is broken off. The guest notices nothing", roleFor("stop-drill")},
-	Export:        {"The program that reads the disks loses them", roleFor("export-stop")},
-	Maintenance:   {"The maintenance ends. Guests that have left stay where they are", roleFor("maintenance")},
-	Window:        {"The maintenance is called off", roleFor("call maintenance off")},
-	Steps:         {"Guests that have not got the order yet are left alone. Nothing is taken back", roleFor("order several guests")},
+	Disks:         {"The copied data is discarded, and the guest keeps its current disks", roleFor("cancel-disk-job")},
+	Backup:        {"This backup is cancelled. Earlier backups are kept", roleFor("backup-stop")},
+	PlannedBackup: {"This backup is cancelled and not retried before its next scheduled time. Earlier backups are kept", roleFor("backup-stop")},
+	Drill:         {"The drill is aborted. The guest is not affected", roleFor("stop-drill")},
+	Export:        {"The program that reads the disks is disconnected", roleFor("export-stop")},
+	Maintenance:   {"Maintenance ends. Evacuated guests stay where they are", roleFor("maintenance")},
+	Window:        {"The maintenance is cancelled", roleFor("call maintenance off")},
+	Steps:         {"The remaining guests are skipped. Nothing is undone", roleFor("order several guests")},
 	ReplicaMove:   {"The guest keeps its replica and gets its previous hosts. A guest of the pool leaves the pool", roleFor("set-hosts")},
 	Replace:       {"The remaining guests keep their hosts, and the member stays. A replica move in progress continues", roleFor("replace a member")},
 }
@@ -113,15 +113,15 @@ func roleFor(operation string) access.Role {
 
 // unstoppable says why the work of the other lanes goes on.
 var unstoppable = map[Lane]string{
-	"":           "it is one step, which is carried out or not",
-	Power:        "the cluster has decided it; the opposite order takes it back",
+	"":           "it is a single atomic step",
+	Power:        "it is already committed; the opposite operation undoes it",
 	Move:         "it takes a moment; another switchover brings the guest back",
-	Copy:         "the guest is without protection until its copy is complete",
+	Copy:         "the guest is unprotected until its replica is synchronized",
 	Dump:         "it ends when the file is written",
 	SiteCopy:     "it is retried until the copy has arrived or the site is removed",
-	SiteTakeover: "the site counts as taken over already; each guest's restore can be stopped",
+	SiteTakeover: "the site failover is already committed; each guest's restore can be cancelled",
 	Failover:     "the guest can't continue until the cluster has decided",
-	Plug:         "the cluster has decided it; another hardware change takes it back",
+	Plug:         "it is already committed; another hardware change undoes it",
 }
 
 // run has a task go on in a lane. final is why it can't be stopped although its lane can.

@@ -42,7 +42,7 @@ func TestDecide(t *testing.T) {
 		{"or the only one", func(*State) {}, 0, "a", false, Begin, Wait},
 		{"or the plan's", func(s *State) { s.Plan.Host = "a" }, 0, "b a", false, Begin, Wait},
 		{"and then no other", func(s *State) { s.Plan.Host = "b" }, 0, "a", false, Wait, Wait},
-		{"a guest that is stopped", func(*State) {}, 0, "", false, Wait, Wait},
+		{"a stopped guest", func(*State) {}, 0, "", false, Wait, Wait},
 		{"once", made, time.Hour, "b a", false, Wait, Wait},
 		{"and the next night", made, day, "b a", false, Wait, Begin},
 		{"what was missed is made up for", made, 3*day + 9*time.Hour, "b a", false, Wait, Begin},

@@ -71,9 +71,9 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 	case p.Keep < 1 || p.Keep > keepMax:
 		return s, fmt.Errorf("a plan keeps 1 to %d backups, not %d", keepMax, p.Keep)
 	case p.FullEvery < 1 || p.FullEvery > FullEveryMax:
-		return s, fmt.Errorf("a series has 1 to %d backups, not %d", FullEveryMax, p.FullEvery)
+		return s, fmt.Errorf("a backup chain has 1 to %d backups, not %d", FullEveryMax, p.FullEvery)
 	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > overdueAfterMax:
-		return s, errors.New("a backup is overdue from 1 second to 31 days after its time")
+		return s, errors.New("the overdue threshold must be between 1 second and 31 days")
 	}
 	return schedule.Parse(p.When, p.Zone)
 }
@@ -81,7 +81,7 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 // CheckDirectory says why a path can't be that of a directory for backups.
 func CheckDirectory(dir string) error {
 	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
-		return fmt.Errorf("%s is no clean absolute path of a directory on the host that makes the backup", plain.Shell(dir))
+		return fmt.Errorf("%s is not a normalized absolute path of a directory on the host that writes the backup", plain.Shell(dir))
 	}
 	return nil
 }

@@ -166,13 +166,13 @@ func (l Look) After(before Look) Look {
 func otherwise(a pact.Assignment, h health.Health) (code, text string) {
 	switch {
 	case h.State == health.Syncing:
-		return Filling, "its replica was being filled"
+		return Filling, "its replica was synchronizing"
 	case h.State == health.Solo && len(a.Spec.Hosts) < 2:
-		return OneHost, "it has one host only"
+		return OneHost, "it has only one host"
 	case h.State == health.Solo:
 		return NoReplica, "it had no replica yet"
 	case h.State == health.Starting:
-		return NotStarted, "it was being started"
+		return NotStarted, "it was starting"
 	case h.State == health.Deciding:
 		return InDoubt, "the cluster was deciding who runs it"
 	}

@@ -89,19 +89,19 @@ func (e *Event) mark() string {
 	case e.Kind == stopped:
 		return "stopped: " + e.text("reason")
 	case e.Kind == booted:
-		return "booted again: " + e.text("reason")
+		return "rebooted: " + e.text("reason")
 	case e.Kind == restored:
 		return e.restoration()
 	case e.Kind == crashed:
 		return "crashed: " + e.text("reason")
 	case e.Kind == stands:
-		return "stands still: " + e.text("reason")
+		return "paused: " + e.text("reason")
 	case e.Kind == protects && e.host("replica") != "":
 		return fmt.Sprintf("protected: %s holds its replica", e.host("replica"))
 	case e.Kind == goesSolo:
-		return fmt.Sprintf("goes on without its replica on %s", e.host("without"))
+		return fmt.Sprintf("continues without its replica on %s", e.host("without"))
 	case e.Kind == takeover:
-		return e.Host + " has taken over"
+		return "failed over to " + e.Host
 	case e.Kind == switchover && e.isTurn():
 		return "switched over to " + e.Host
 	}

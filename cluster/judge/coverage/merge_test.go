@@ -209,7 +209,7 @@ func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 
 // A member of an earlier version says as firmly that a guest is down if it does not hear the guest's host.
 func TestEarlierVersionsMissGuests(t *testing.T) {
-	for text, want := range map[string]string{"a ran it last and does not answer": Unprotected, "a ran it last, and its process has ended": Down} {
+	for text, want := range map[string]string{"a ran it last and does not answer": Unprotected, "a ran it last, and its process has exited": Down} {
 		h := Join([]Record{
 			{Member: "a", Until: at(60), Entries: []Entry{{Look: &Look{At: at(0), Guest: "g", State: Unprotected, Primary: "a", Sight: Alone}}}},
 			{Member: "w", Until: at(60), Entries: []Entry{{Look: &Look{At: at(0), Guest: "g", State: Down, Code: health.NobodyRunsIt, Host: "a", Text: text, Primary: "a", Sight: FromAfar}}}},

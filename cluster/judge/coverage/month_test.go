@@ -132,7 +132,7 @@ func TestPlannedWorkIsNamed(t *testing.T) {
 // Planned work is told, and counts against an objective only where somebody wants that. So does the time until the replica is there again.
 func TestPlannedWorkAndTheObjective(t *testing.T) {
 	work := Look{State: Unprotected, Code: Maintained, Host: "b", Text: "b was in maintenance"}
-	again := Look{State: Unprotected, Code: Filling, Text: "its replica was being filled"}
+	again := Look{State: Unprotected, Code: Filling, Text: "its replica was synchronizing"}
 	c := sum("g", "", []Stretch{
 		{From: at(0), To: at(60), Look: work}, {From: at(60), To: at(65), Look: again.After(work)}, {From: at(65), To: at(100), Look: Look{State: Protected}},
 		{From: at(100), To: at(103), Look: again.After(Look{State: Protected})}, {From: at(103), To: at(104), Look: Look{State: Down, Code: Maintained, Host: "b"}},

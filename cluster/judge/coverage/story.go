@@ -44,7 +44,7 @@ func Tell(s Scene) Story {
 		}
 	}
 	if last < 0 {
-		out.Sentences = append(out.Sentences, fmt.Sprintf("No member that answers knows of a change of guest %s.", s.Guest))
+		out.Sentences = append(out.Sentences, fmt.Sprintf("No reachable member has recorded a change of guest %s.", s.Guest))
 	} else {
 		e := events[last]
 		out.At = e.At
@@ -79,7 +79,7 @@ func (s *Scene) happened(all []Event, e Event) string {
 		return fmt.Sprintf("On %s guest %s was suspended on host %s.", when, s.Guest, e.Host)
 	}
 	if e.resumes() {
-		return fmt.Sprintf("On %s guest %s was resumed on host %s, with the memory that it had when it was suspended.", when, s.Guest, e.Host)
+		return fmt.Sprintf("On %s guest %s was resumed on host %s from its saved memory.", when, s.Guest, e.Host)
 	}
 	switch e.Kind {
 	case started:
@@ -87,13 +87,13 @@ func (s *Scene) happened(all []Event, e Event) string {
 	case stopped:
 		return fmt.Sprintf("On %s guest %s stopped on host %s: %s.", when, s.Guest, e.Host, reason(e))
 	case booted:
-		return fmt.Sprintf("On %s guest %s booted again on host %s: %s.", when, s.Guest, e.Host, reason(e))
+		return fmt.Sprintf("On %s guest %s rebooted on host %s: %s.", when, s.Guest, e.Host, reason(e))
 	case restored:
 		return fmt.Sprintf("On %s guest %s was %s on host %s.", when, s.Guest, e.restoration(), e.Host)
 	case crashed:
 		return fmt.Sprintf("On %s guest %s crashed on host %s: %s.", when, s.Guest, e.Host, reason(e))
 	case stands:
-		return fmt.Sprintf("On %s guest %s came to a standstill on host %s: %s.", when, s.Guest, e.Host, reason(e))
+		return fmt.Sprintf("On %s guest %s was paused on host %s: %s.", when, s.Guest, e.Host, reason(e))
 	case goesSolo:
 		return fmt.Sprintf("On %s host %s, where guest %s runs, lost the guest's replica on host %s: %s.", when, e.Host, s.Guest, cmp.Or(e.host("without"), "the other side"), reason(e))
 	case switchover:
@@ -101,17 +101,17 @@ func (s *Scene) happened(all []Event, e Event) string {
 	}
 	for _, b := range all { // both hosts tell of it at the same moment, each by its own clock
 		if b.Kind == surrender && b.Term == e.Term {
-			return fmt.Sprintf("On %s host %s could not run guest %s any more (%s), and host %s took it over.", when, b.Host, s.Guest, reason(b), e.Host)
+			return fmt.Sprintf("On %s host %s could no longer run guest %s (%s), and the guest failed over to host %s.", when, b.Host, s.Guest, reason(b), e.Host)
 		}
 	}
 	if old := s.ranOn(e.At, e.Host); old != "" {
-		return fmt.Sprintf("On %s host %s, where guest %s ran, was lost, and host %s took the guest over.", when, old, s.Guest, e.Host)
+		return fmt.Sprintf("On %s host %s, where guest %s ran, was lost, and the guest failed over to host %s.", when, old, s.Guest, e.Host)
 	}
-	return fmt.Sprintf("On %s the host where guest %s ran was lost, and host %s took the guest over.", when, s.Guest, e.Host)
+	return fmt.Sprintf("On %s the host where guest %s ran was lost, and the guest failed over to host %s.", when, s.Guest, e.Host)
 }
 
 func reason(e Event) string {
-	return strings.TrimRight(cmp.Or(e.text("reason"), "the event log does not say why"), ". ")
+	return strings.TrimRight(cmp.Or(e.text("reason"), "the event log gives no reason"), ". ")
 }
 
 func (s *Scene) from(e Event) string {
@@ -135,11 +135,11 @@ func (s *Scene) ranOn(at time.Time, but string) string {
 func noticed(e Event) string {
 	switch e.Kind {
 	case takeover, switchover:
-		return "The guest noticed no more than a short pause: memory, disks and open connections went on."
+		return "The guest paused briefly and kept its memory, disks and open connections."
 	case goesSolo:
-		return "The guest went on and lost nothing, but nobody could have taken it over from then on."
+		return "The guest continued and lost nothing, but could no longer fail over."
 	case booted:
-		return "To its users this was a restart: open connections ended, and what was not on its disks was lost."
+		return "To its users this was a restart: open connections were closed, and data not yet on disk was lost."
 	}
 	return ""
 }
@@ -149,15 +149,15 @@ func decided(e Event, order *Event, zone *time.Location) string {
 	switch {
 	case order != nil && order.isMove():
 		why, _, _ := strings.Cut(reason(*order), "; once it is done: ") // which may be done by now
-		return fmt.Sprintf("Host %s decided that. It said then: %s.", order.Host, why)
+		return fmt.Sprintf("Host %s initiated this. Its reason: %s.", order.Host, why)
 	case order != nil: // a member that passes an order on names who has given it
-		return fmt.Sprintf("%s ordered that at %s.", cmp.Or(order.text("operator"), order.Actor), order.At.In(zone).Format(moment))
+		return fmt.Sprintf("%s requested this at %s.", cmp.Or(order.text("operator"), order.Actor), order.At.In(zone).Format(moment))
 	case e.Kind == takeover, e.Kind == goesSolo:
-		return "The majority of the cluster's voters decided that, without anybody's order."
+		return "A quorum of the cluster's voters decided this automatically."
 	case e.Kind == switchover:
-		return "Pollux did that by itself: the event log has no order for it."
+		return "Pollux did this automatically: the event log has no request for it."
 	case e.Kind == started:
-		return "Pollux did that by itself, because the guest is meant to run."
+		return "Pollux did this automatically, because the guest is meant to run."
 	}
 	return ""
 }
@@ -172,16 +172,16 @@ func (s *Scene) present(events []Event, last int) []string {
 				since = " since " + e.At.In(s.Location).Format(moment)
 			}
 		}
-		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), "Nothing is left to do."}
+		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), "No action is needed."}
 	case health.Stopped:
 		if s.Halted {
-			return []string{"It is off, and nobody ordered that.", "What is left to do: start it, or stop it to confirm that it stays off."}
+			return []string{"It stopped unexpectedly.", "Action needed: start it, or stop it to confirm that it stays off."}
 		}
-		return []string{"It is stopped, as it is meant to be."}
+		return []string{"It is stopped, as requested."}
 	case health.Suspended:
-		return []string{fmt.Sprintf("It is suspended, as it is meant to be: %s.", s.Now.Detail)}
+		return []string{fmt.Sprintf("It is suspended, as requested: %s.", s.Now.Detail)}
 	case health.Syncing:
-		return []string{fmt.Sprintf("It runs on host %s, and its replica is being filled: nobody can take it over until that is done.", s.Primary), "Nothing is left to do but to wait."}
+		return []string{fmt.Sprintf("It runs on host %s, and its replica is synchronizing: it can't fail over until that is done.", s.Primary), "Wait for it to finish."}
 	}
 	now := fmt.Sprintf("Now it is %s", s.Now.State)
 	if s.Now.State == health.Solo || s.Now.State == health.Unprotected {
@@ -203,5 +203,5 @@ func (s *Scene) present(events []Event, last int) []string {
 	if len(todo) == 0 {
 		return []string{now}
 	}
-	return []string{now, "What is left to do: " + strings.Join(todo, "; ") + "."}
+	return []string{now, "Action needed: " + strings.Join(todo, "; ") + "."}
 }

@@ -30,20 +30,20 @@ func TestStories(t *testing.T) {
 	}{
 		"a host is lost": {
 			[]Event{event(5, "a", started), event(100, "b", takeover, "epoch", "7"), event(6, "a", protects, "replica", "b/01")},
-			health.Health{State: health.Solo, Reasons: []health.Reason{{Code: health.HostSilent, Host: "a", Text: "the daemon of a does not answer", Remedy: "switch it on"}}},
-			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and host b took the guest over.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			The majority of the cluster's voters decided that, without anybody's order.
+			health.Health{State: health.Solo, Reasons: []health.Reason{{Code: health.HostSilent, Host: "a", Text: "the daemon of a is not responding", Remedy: "switch it on"}}},
+			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and the guest failed over to host b.
+			The guest paused briefly and kept its memory, disks and open connections.
+			A quorum of the cluster's voters decided this automatically.
 			It runs on host b without protection: the daemon of a does not answer.
-			What is left to do: switch it on.`,
+			Action needed: switch it on.`,
 		},
 		"and comes back": {
 			[]Event{event(100, "b", takeover), event(110, "b", protects, "replica", "a/02")}, protected,
-			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and host b took the guest over.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			The majority of the cluster's voters decided that, without anybody's order.
+			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and the guest failed over to host b.
+			The guest paused briefly and kept its memory, disks and open connections.
+			A quorum of the cluster's voters decided this automatically.
 			It is protected since 2026-12-01 01:50:00 UTC: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"a host gives up": {
 			[]Event{event(100, "a", surrender, "reason", "a disk has failed", "to", "b/01"), event(100, "b", takeover)}, health.Health{State: health.Syncing},
@@ -63,64 +63,64 @@ func TestStories(t *testing.T) {
 		"after a power cut": {
 			[]Event{event(100, "b", started)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was started on host b.
-			Pollux did that by itself, because the guest is meant to run.
+			Pollux did this automatically, because the guest is meant to run.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"an order": {
 			[]Event{event(99, "w", ordered, "what", "switchover", "by", "user:jane"), event(100, "a", switchover, "role", "replica", "to", "b/1"), event(100, "b", switchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			user:jane ordered that at 2026-12-01 01:39:00 UTC.
+			The guest paused briefly and kept its memory, disks and open connections.
+			user:jane requested this at 2026-12-01 01:39:00 UTC.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"a host gives the guest away": {
 			[]Event{event(99, "a", fault, "what", "the guest is better off on its replica's host", "to", "b", "reason", "a has lost its network lan"), event(100, "b", switchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			Host a decided that. It said then: a has lost its network lan.
+			The guest paused briefly and kept its memory, disks and open connections.
+			Host a initiated this. Its reason: a has lost its network lan.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"for maintenance that is over": {
 			[]Event{event(99, "a", roleChange, "what", "switchover", "to", "b", "reason", "a is in maintenance, by root; once it is done: `pollux host maintenance off a`"), event(100, "b", switchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			Host a decided that. It said then: a is in maintenance, by root.
+			The guest paused briefly and kept its memory, disks and open connections.
+			Host a initiated this. Its reason: a is in maintenance, by root.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"an order that a member has passed on": {
 			[]Event{event(99, "w", ordered, "what", "start", "by", "member:b", "operator", "root"), event(100, "a", started)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was started on host a.
-			root ordered that at 2026-12-01 01:39:00 UTC.
+			root requested this at 2026-12-01 01:39:00 UTC.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"an order of long ago explains nothing": {
 			[]Event{event(50, "w", ordered, "what", "switchover", "by", "user:jane"), event(100, "b", switchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			Pollux did that by itself: the event log has no order for it.
+			The guest paused briefly and kept its memory, disks and open connections.
+			Pollux did this automatically: the event log has no request for it.
 			It is protected: it runs on host b, and host a holds its replica.
-			Nothing is left to do.`,
+			No action is needed.`,
 		},
 		"the replica is lost": {
 			[]Event{event(100, "b", goesSolo, "without", "a/01", "reason", "the stream was closed")}, health.Health{State: health.Down, Detail: "nobody runs it."},
 			`On 2026-12-01 01:40:00 UTC host b, where guest g runs, lost the guest's replica on host a: the stream was closed.
-			The guest went on and lost nothing, but nobody could have taken it over from then on.
-			The majority of the cluster's voters decided that, without anybody's order.
+			The guest continued and lost nothing, but could no longer fail over.
+			A quorum of the cluster's voters decided this automatically.
 			Now it is down: nobody runs it.`,
 		},
 		"stopped": {
 			[]Event{event(99, "b", ordered, "what", "stop", "by", "root"), event(100, "b", stopped, "reason", "the guest asked for power-off")}, health.Health{State: health.Stopped},
 			`On 2026-12-01 01:40:00 UTC guest g stopped on host b: the guest asked for power-off.
-			root ordered that at 2026-12-01 01:39:00 UTC.
-			It is stopped, as it is meant to be.`,
+			root requested this at 2026-12-01 01:39:00 UTC.
+			It is stopped, as requested.`,
 		},
-		"nothing is known": {nil, health.Health{State: health.Stopped}, `No member that answers knows of a change of guest g.
-			It is stopped, as it is meant to be.`},
+		"nothing is known": {nil, health.Health{State: health.Stopped}, `No reachable member has recorded a change of guest g.
+			It is stopped, as requested.`},
 	} {
 		got := Tell(Scene{Guest: "g", Primary: "b", Replica: "a", Now: c.now, Events: c.events, Before: ran, Location: time.UTC})
 		if text := strings.Join(got.Sentences, "\n"); text != strings.ReplaceAll(c.want, "\t", "") {

@@ -102,9 +102,9 @@ func (c *Cards) Info(now time.Duration) map[string][]Card {
 		i := Card{Network: k.Network, State: k.steady.Standing(now), Reason: k.Reason}
 		switch {
 		case k.Place == OnAnotherBridge:
-			i.Warning = fmt.Sprintf("its tap %s is on another bridge than %s; if nobody meant that: `ip link set %s master %s`", tap, k.Bridge, plain.Shell(tap), plain.Shell(k.Bridge))
+			i.Warning = fmt.Sprintf("its tap %s is not on bridge %s; if that is unintended, run `ip link set %s master %s`", tap, k.Bridge, plain.Shell(tap), plain.Shell(k.Bridge))
 		case len(k.lately(now)) >= takenOften:
-			i.Warning = fmt.Sprintf("something takes its tap %s off the bridge again and again: tell NetworkManager or the like to leave interfaces alone whose names begin with px", tap)
+			i.Warning = fmt.Sprintf("its tap %s is repeatedly removed from the bridge: configure NetworkManager or similar tools to ignore interfaces whose names begin with px", tap)
 		}
 		if i.State == fencing.Lost && k.Passes {
 			i.State = fencing.Unsteady

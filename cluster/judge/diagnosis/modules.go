@@ -45,7 +45,7 @@ func (m *Modules) Count(now time.Duration, fresh []edac.Errors) string {
 			why = fmt.Sprintf("memory module %s has had %d corrected errors within %v", e.Module, m.cfg.CorrectableErrors, m.cfg.Within)
 		}
 		if many(m.uncorrected, e.Module, e.Uncorrected, m.cfg.UncorrectableErrors) {
-			return fmt.Sprintf("memory module %s has had %d errors within %v that could not be corrected", e.Module, m.cfg.UncorrectableErrors, m.cfg.Within)
+			return fmt.Sprintf("memory module %s has had %d uncorrectable errors within %v", e.Module, m.cfg.UncorrectableErrors, m.cfg.Within)
 		}
 	}
 	return why

@@ -24,7 +24,7 @@ func TestMemoryErrors(t *testing.T) {
 		{time.Minute, edac.Errors{Module: "A1", Corrected: 1}, ""}, // it begins anew
 		{time.Minute, edac.Errors{Module: "A1", Corrected: 1 << 60}, "A1"},
 		{time.Minute, edac.Errors{Module: "B1", Uncorrected: 1}, ""},
-		{time.Minute, edac.Errors{Module: "B1", Uncorrected: 1}, "B1 has had 2 errors within 1h0m0s that could not be corrected"},
+		{time.Minute, edac.Errors{Module: "B1", Uncorrected: 1}, "B1 has had 2 uncorrectable errors within 1h0m0s"},
 	} {
 		now += c.after
 		if got := m.Count(now, []edac.Errors{c.fresh}); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

@@ -14,7 +14,7 @@ import (
 func TestNetworks(t *testing.T) {
 	n := NewNetworks(5 * time.Second)
 	now := time.Hour
-	lan, inside := NetworkSight{Bridge: "br0", Cabled: true, Sure: true}, NetworkSight{Bridge: "br1", Sure: true, Reason: "no cable is on the bridge"}
+	lan, inside := NetworkSight{Bridge: "br0", Cabled: true, Sure: true}, NetworkSight{Bridge: "br1", Sure: true, Reason: "the bridge has no uplink"}
 	var back []string
 	// look looks once a second, and returns the states that were told.
 	look := func(seconds int) (told string) {
@@ -34,7 +34,7 @@ func TestNetworks(t *testing.T) {
 			t.Errorf("%s: told %q, expected %q; it is %q, expected %q", when, told, want, got, state)
 		}
 	}
-	silent := func() { lan.Reason, lan.Sure = "10.0.0.1 does not answer", false }
+	silent := func() { lan.Reason, lan.Sure = "10.0.0.1 is not responding", false }
 	answers := func() { lan.Reason, lan.Sure = "", true }
 
 	expect("at first", look(5), "", fencing.Works)
@@ -47,7 +47,7 @@ func TestNetworks(t *testing.T) {
 	expect("and come again", look(1), "", fencing.Works)
 	silent()
 	expect("the router is silent", look(3), "", fencing.Unsteady)
-	expect("for good", look(5), "lan lost 10.0.0.1 does not answer", fencing.Lost)
+	expect("for good", look(5), "lan lost 10.0.0.1 is not responding", fencing.Lost)
 	answers()
 	if len(back) != 0 {
 		t.Errorf("back before it was away: %q", back)
@@ -63,8 +63,8 @@ func TestNetworks(t *testing.T) {
 	}
 	lan.Warning, lan.Reason = "", "no carrier on eth0"
 	expect("the cable is pulled", look(1), "", fencing.Unsteady)
-	lan.Cabled, lan.Reason = false, "no cable is on the bridge"
-	expect("the card is gone", look(5), "lan lost no cable is on the bridge", fencing.Lost)
+	lan.Cabled, lan.Reason = false, "the bridge has no uplink"
+	expect("the card is gone", look(5), "lan lost the bridge has no uplink", fencing.Lost)
 	now += time.Hour
 	if i := n.Info(now)["lan"]; i.State != fencing.Lost || i.Told {
 		t.Errorf("nothing could be seen since then, and it is %+v", i)
@@ -72,9 +72,9 @@ func TestNetworks(t *testing.T) {
 
 	n = NewNetworks(5 * time.Second) // the daemon has started after the card had gone
 	lan.Told = true
-	expect("there is another sign that it leads out", look(7), "lan lost no cable is on the bridge", fencing.Lost)
+	expect("there is another sign that it leads out", look(7), "lan lost the bridge has no uplink", fencing.Lost)
 	inside.Told = true
-	if told := look(7); told != "inside lost no cable is on the bridge" {
+	if told := look(7); told != "inside lost the bridge has no uplink" {
 		t.Errorf("told %q", told)
 	}
 	if is := n.Info(now); !is["inside"].Told || !is["lan"].Told {
@@ -116,7 +116,7 @@ func TestCards(t *testing.T) {
 		t.Errorf("that happens all the time: %+v", is)
 	}
 	now += takenWithin
-	if is := look(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "another bridge than br0; if nobody meant that: `ip link set px0 master br0`") {
+	if is := look(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "bridge br0; if that is unintended, run `ip link set px0 master br0`") {
 		t.Errorf("somebody has put it elsewhere: %+v", is)
 	}
 	look(OnBridge, "the bridge waits", true)

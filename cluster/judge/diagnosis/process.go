@@ -14,7 +14,7 @@ func SlowDisks(s link.Status) string {
 	}
 	waits := "the guest waits for them"
 	if s.Role != link.RolePrimary {
-		waits = "its replica here falls behind, and the guest may have to wait for it"
+		waits = "its replica here is lagging, which may slow the guest down"
 	}
 	return fmt.Sprintf("the disks of guest %s are slow, an operation took %v: %s", s.Guest, time.Duration(s.SlowDiskMs)*time.Millisecond, waits)
 }
@@ -24,5 +24,5 @@ func NoRoom(s link.Status) string {
 	if s.NoRoom == "" {
 		return ""
 	}
-	return fmt.Sprintf("guest %s: %s; make room there, and it goes on by itself", s.Guest, s.NoRoom)
+	return fmt.Sprintf("guest %s: %s; free up disk space there, and it continues automatically", s.Guest, s.NoRoom)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSlowDisksAreNamed(t *testing.T) {
-	for role, want := range map[link.Role]string{link.RolePrimary: "the guest waits", link.RoleReplica: "falls behind"} {
+	for role, want := range map[link.Role]string{link.RolePrimary: "the guest waits", link.RoleReplica: "is lagging"} {
 		s := link.Status{Guest: "ehr", Role: role}
 		if text := SlowDisks(s); text != "" {
 			t.Errorf("quick: %s", text)

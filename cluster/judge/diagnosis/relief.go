@@ -79,7 +79,7 @@ func betterOff(nets []pact.NetSpec, here, there Condition) string {
 		case rank(would.State) < rank(is.State):
 			return ""
 		case is.State == fencing.Lost && would.State == fencing.Works && why == "":
-			why = fmt.Sprintf("the network %s is lost here (%s: %s) and works there", n.Bridge, is.Bridge, is.Reason)
+			why = fmt.Sprintf("the network %s is down here (%s: %s) and up there", n.Bridge, is.Bridge, is.Reason)
 		}
 	}
 	switch {
@@ -160,5 +160,5 @@ func roomier(a pact.Assignment, here, there Condition) string {
 			return ""
 		}
 	}
-	return why + "; there is room there"
+	return why + "; the other host has free space"
 }

@@ -39,9 +39,9 @@ func (s *Shortage) Look(now time.Duration, m Memory) string {
 	switch {
 	case rose:
 		s.rose = now
-		return fmt.Sprintf("the kernel has ended processes for want of memory (%d): give the host more, or the service a higher MemoryMax=, or move guests away", n)
+		return fmt.Sprintf("the kernel's OOM killer has killed processes (%d): add memory to the host, raise the service's MemoryMax=, or move guests away", n)
 	case m.Available < m.Total/lowMemory:
-		return fmt.Sprintf("only %d of %d MiB of memory are left: the kernel will end processes, guests among them", m.Available>>10, m.Total>>10)
+		return fmt.Sprintf("only %d of %d MiB of memory are left: the kernel will kill processes, including guests", m.Available>>10, m.Total>>10)
 	}
 	return ""
 }
@@ -49,7 +49,7 @@ func (s *Shortage) Look(now time.Duration, m Memory) string {
 // Killed returns the likely reason if a process that has just ended may have been killed for want of memory, else "".
 func (s *Shortage) Killed(now time.Duration, m Memory) string {
 	if s.known && m.Kills > s.kills || s.rose != 0 && now-s.rose < endingTakes {
-		return "the kernel has ended processes of this host for want of memory"
+		return "the kernel's OOM killer has killed processes on this host"
 	}
 	return ""
 }

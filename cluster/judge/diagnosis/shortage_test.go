@@ -14,9 +14,9 @@ func TestShortMemory(t *testing.T) {
 		want string
 	}{
 		{Memory{Total: 1000, Available: 500, Kills: 3}, ""}, // of long ago
-		{Memory{Total: 1000, Available: 19, Kills: 3}, "will end processes"},
+		{Memory{Total: 1000, Available: 19, Kills: 3}, "will kill processes"},
 		{Memory{Total: 1000, Available: 500, Kills: 3}, ""},
-		{Memory{Total: 1000, Available: 500, Kills: 5}, "for want of memory (2)"},
+		{Memory{Total: 1000, Available: 500, Kills: 5}, "OOM killer has killed processes (2)"},
 		{Memory{Total: 1000, Available: 500, Kills: 5}, ""},
 		{Memory{}, ""}, // nothing is known
 	} {

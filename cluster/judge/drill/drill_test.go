@@ -39,18 +39,18 @@ func TestBadRequests(t *testing.T) {
 	from := func(a string) func(*Request) { return func(r *Request) { r.From = a } }
 	probe := func(p string) func(*Request) { return func(r *Request) { r.Probes = []string{p} } }
 	for want, changes := range map[string][]func(*Request){
-		"like 10.0.0.5/24":     {address(""), address("10.0.0.5"), address("10.0.0.5/32"), address("10.0.0.0/24"), address("10.0.0.255/24"), address("127.0.0.1/8"), address("224.0.0.5/24"), address("fd00::5/24")},
-		"can't come from":      {from("10.0.0.5"), from("10.0.1.1"), from("10.0.0.255"), from("gateway")},
-		"from 1 to 65535":      {probe("tcp:0"), probe("tcp:65536"), probe("tcp:10.0.0.9:80"), probe("http://ehr:0/")},
-		"has to be a command":  {probe("https://ehr/"), probe("http://ada:secret@ehr/")},
-		"a probe's name":       {probe("command:/bin/sh"), probe("command:a;b"), probe("command:")},
-		"write it":             {probe("5432"), probe(""), probe("http:80")},
-		"can't be shown":       {probe("http://ehr/\x1b[2J"), probe("http://ehr/" + strings.Repeat("a", 200))},
-		"give 1 to 8 probes":   {func(r *Request) { r.Probes = nil }, func(r *Request) { r.Probes = make([]string, 9) }},
-		"the guest's are 0 to": {func(r *Request) { r.Card = 2 }, func(r *Request) { r.Card = -1 }},
-		"to 6 hours":           {func(r *Request) { r.TimeoutSeconds = -1 }, func(r *Request) { r.TimeoutSeconds = 1 << 62 }},
-		"compare for less":     {func(r *Request) { r.CompareSeconds = -1 }, func(r *Request) { r.CompareSeconds = 300 }, func(r *Request) { r.CompareSeconds, r.TimeoutSeconds = 1<<62, 60 }},
-		"1 MiB to 1 TiB":       {func(r *Request) { r.RoomBytes = 256 }, func(r *Request) { r.RoomBytes = 1 << 62 }},
+		"like 10.0.0.5/24":           {address(""), address("10.0.0.5"), address("10.0.0.5/32"), address("10.0.0.0/24"), address("10.0.0.255/24"), address("127.0.0.1/8"), address("224.0.0.5/24"), address("fd00::5/24")},
+		"can't come from":            {from("10.0.0.5"), from("10.0.1.1"), from("10.0.0.255"), from("gateway")},
+		"from 1 to 65535":            {probe("tcp:0"), probe("tcp:65536"), probe("tcp:10.0.0.9:80"), probe("http://ehr:0/")},
+		"must be a command":          {probe("https://ehr/"), probe("http://ada:secret@ehr/")},
+		"a probe's name":             {probe("command:/bin/sh"), probe("command:a;b"), probe("command:")},
+		"write it":                   {probe("5432"), probe(""), probe("http:80")},
+		"has unprintable characters": {probe("http://ehr/\x1b[2J"), probe("http://ehr/" + strings.Repeat("a", 200))},
+		"give 1 to 8 probes":         {func(r *Request) { r.Probes = nil }, func(r *Request) { r.Probes = make([]string, 9) }},
+		"the guest has NICs 0 to":    {func(r *Request) { r.Card = 2 }, func(r *Request) { r.Card = -1 }},
+		"to 6 hours":                 {func(r *Request) { r.TimeoutSeconds = -1 }, func(r *Request) { r.TimeoutSeconds = 1 << 62 }},
+		"shorten the comparison":     {func(r *Request) { r.CompareSeconds = -1 }, func(r *Request) { r.CompareSeconds = 300 }, func(r *Request) { r.CompareSeconds, r.TimeoutSeconds = 1<<62, 60 }},
+		"1 MiB and 1 TiB":            {func(r *Request) { r.RoomBytes = 256 }, func(r *Request) { r.RoomBytes = 1 << 62 }},
 	} {
 		for _, change := range changes {
 			r := Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}}

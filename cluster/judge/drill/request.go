@@ -79,17 +79,17 @@ func (r Request) Compare() time.Duration { return time.Duration(r.CompareSeconds
 func (r Request) For(spec pact.Spec) (s Setup, err error) {
 	switch {
 	case len(spec.Nets) == 0:
-		return s, errors.New("the guest has no network card, so no probe could reach it")
+		return s, errors.New("the guest has no NIC, so no probe could reach it")
 	case r.Card < 0 || r.Card >= len(spec.Nets):
-		return s, fmt.Errorf("there is no card %d: the guest's are 0 to %d", r.Card, len(spec.Nets)-1)
+		return s, fmt.Errorf("NIC %d not found: the guest has NICs 0 to %d", r.Card, len(spec.Nets)-1)
 	case len(r.Probes) == 0 || len(r.Probes) > probesMax:
-		return s, fmt.Errorf("give 1 to %d probes, each as %s", probesMax, ProbeForms)
+		return s, fmt.Errorf("specify 1 to %d probes, each as %s", probesMax, ProbeForms)
 	case r.TimeoutSeconds < 0 || r.TimeoutSeconds > int64(timeoutMax/time.Second):
 		return s, fmt.Errorf("a drill may take from 1 s to %d hours, not %d s", timeoutMax/time.Hour, r.TimeoutSeconds)
 	case r.CompareSeconds < 0 || r.CompareSeconds >= int64(r.Timeout()/time.Second):
-		return s, fmt.Errorf("answers can't be compared for %d s in a drill that may take %v: compare for less, or give it more time", r.CompareSeconds, r.Timeout())
+		return s, fmt.Errorf("responses can't be compared for %d s in a drill limited to %v: shorten the comparison, or raise the limit", r.CompareSeconds, r.Timeout())
 	case r.RoomBytes != 0 && (r.RoomBytes < roomMin || r.RoomBytes > roomMax):
-		return s, fmt.Errorf("a drill's room is from 1 MiB to 1 TiB, not %d bytes", r.RoomBytes)
+		return s, fmt.Errorf("a drill's buffer must be between 1 MiB and 1 TiB, not %d bytes", r.RoomBytes)
 	}
 	if s.Guest, s.From, err = addresses(r.Address, r.From); err != nil {
 		return s, err
@@ -122,7 +122,7 @@ func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, 
 	}
 	if from != "" {
 		if other, err = netip.ParseAddr(from); err != nil || other == guest || !station(network, other) {
-			return guest, neighbour, fmt.Errorf("probes can't come from %q: give another address in %v than the guest's", plain.Short(from, shownMax), network.Masked())
+			return guest, neighbour, fmt.Errorf("probes can't come from %q: specify an address in %v other than the guest's", plain.Short(from, shownMax), network.Masked())
 		}
 	}
 	return guest, netip.PrefixFrom(other, network.Bits()), nil
@@ -135,7 +135,7 @@ func station(network netip.Prefix, a netip.Addr) bool {
 
 func parseProbe(text string) (p Probe, err error) {
 	if len(text) > probeMax || plain.Text(text) != text {
-		return p, fmt.Errorf("it has more than %d bytes, or some that can't be shown", probeMax)
+		return p, fmt.Errorf("it is longer than %d bytes or has unprintable characters", probeMax)
 	}
 	p.Text = text
 	switch kind, rest, _ := strings.Cut(text, ":"); kind {
@@ -152,7 +152,7 @@ func parseProbe(text string) (p Probe, err error) {
 		}
 		p.Port, err = port(cmp.Or(p.URL.Port(), "80"))
 	case "https":
-		err = errors.New("a probe with TLS has to be a command, which knows whom to trust")
+		err = errors.New("a probe with TLS must be a command, which has its own trust settings")
 	default:
 		err = errors.New("write it as " + ProbeForms)
 	}

@@ -80,15 +80,15 @@ func (r *Result) Words() string {
 	}
 	switch r.State {
 	case Copying:
-		return fmt.Sprintf("under way %s: %d %% of the memory is copied", where, r.CopiedPercent)
+		return fmt.Sprintf("running %s: %d %% of the memory is copied", where, r.CopiedPercent)
 	case Probing:
-		return fmt.Sprintf("under way %s: %d of %d probes have succeeded", where, len(r.AnswerSeconds), len(r.Request.Probes))
+		return fmt.Sprintf("running %s: %d of %d probes have succeeded", where, len(r.AnswerSeconds), len(r.Request.Probes))
 	case Comparing:
-		return fmt.Sprintf("under way %s: the probes have succeeded, and answers are compared for %v", where, r.Request.Compare())
+		return fmt.Sprintf("running %s: the probes have succeeded, and responses are compared for %v", where, r.Request.Compare())
 	case Passed:
-		return fmt.Sprintf("passed %s: the application answered %.3f s after the fork's start (copying its memory took %.3f s)", where, r.Answered(), r.CopySeconds)
+		return fmt.Sprintf("passed %s: the application responded %.3f s after the fork's start (copying its memory took %.3f s)", where, r.Answered(), r.CopySeconds)
 	case Failed:
 		return fmt.Sprintf("failed %s: %s", where, r.Reason)
 	}
-	return fmt.Sprintf("broken off %s: %s", where, r.Reason)
+	return fmt.Sprintf("aborted %s: %s", where, r.Reason)
 }

@@ -57,7 +57,7 @@ type Plan struct {
 // Words say when the plan has drills run, for people. A nil plan has none.
 func (p *Plan) Words() string {
 	if p == nil {
-		return "no drills by a schedule"
+		return "no scheduled drills"
 	}
 	return fmt.Sprintf("drills %s (%s)", p.Schedule, cmp.Or(p.Zone, "UTC"))
 }
@@ -89,7 +89,7 @@ func Of(a *pact.Assignment, record, plan board.Document, now time.Time) *Status 
 	}
 	s := &Status{Record: RecordOf(a, record)}
 	if l := s.Last; l != nil && !l.Over() && (now.Sub(l.Began) > l.Request.Timeout()+silence || l.Host != a.Replica.Host && l.Host != a.Primary.Host) {
-		l.State, l.Reason = BrokenOff, "that host has lost its replica, or has not told how the drill ended"
+		l.State, l.Reason = BrokenOff, "that host lost its replica, or did not report the drill's result"
 	}
 	if p, err := board.Read[Plan](plan); err == nil && p.Created == a.Created {
 		s.follow(p, a, now)

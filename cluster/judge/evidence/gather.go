@@ -57,9 +57,9 @@ func (l *Logs) Add(member string, p Part) {
 		l.Events = append(l.Events, e)
 	}
 	if !p.Cut.IsZero() {
-		l.Remarks = append(l.Remarks, fmt.Sprintf("%s has more than %d records. Those up to %s are left out: --until shows them.", member, Most, When(p.Cut)))
+		l.Remarks = append(l.Remarks, fmt.Sprintf("%s has more than %d records. Those up to %s are omitted: --until shows them.", member, Most, When(p.Cut)))
 	}
 	if p.Damaged > 0 {
-		l.Remarks = append(l.Remarks, fmt.Sprintf("The log of %s has lines that were changed, and are left out: `pollux events verify` names them.", member))
+		l.Remarks = append(l.Remarks, fmt.Sprintf("The log of %s has modified lines, which are omitted: `pollux events verify` lists them.", member))
 	}
 }

@@ -203,14 +203,14 @@ func (j *joint) survivor(e *audit.Event) {
 			return // a process writes a record again if it does not know whether it is there
 		}
 		if m.Term == s.Term {
-			m.contradicted(e, "Two records differ on how the guest went on in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
+			m.contradicted(e, "Two records disagree on where the guest resumed in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
 			return
 		}
 	}
 	m := j.add(&move{Move: Move{Term: s.Term, From: hostOf(s.From), To: e.Host, Survivor: &s}, kind: kindOf(s.Mode), at: e.Time, survivor: e})
 	j.byLoser[from] = append(j.byLoser[from], m)
 	if hostOf(s.Process) != e.Host {
-		m.contradicted(nil, "The survivor's record is in the log of %s, and in the name of a process of %s.", e.Host, hostOf(s.Process))
+		m.contradicted(nil, "The survivor's record is in the log of %s, but names a process of %s.", e.Host, hostOf(s.Process))
 	}
 }
 
@@ -237,7 +237,7 @@ func (j *joint) decision(e *audit.Event) {
 	case m.Decision == nil:
 		m.Decision, m.decision = &d, e
 	case m.Decision.Primary != d.Primary:
-		m.contradicted(e, "%s has recorded that term %d gives the guest to %s, and %s that it gives it to %s.", m.decision.Host, term, m.Decision.Primary, e.Host, d.Primary)
+		m.contradicted(e, "%s recorded that term %d assigns the guest to %s, and %s that it assigns it to %s.", m.decision.Host, term, m.Decision.Primary, e.Host, d.Primary)
 	}
 }
 
@@ -278,7 +278,7 @@ func (j *joint) loser(e *audit.Event) {
 	case m.Loser == nil:
 		m.Loser, m.loser = &l, e
 	case *m.Loser != l:
-		m.contradicted(e, "%s has two records of what it had let out, and they differ: up to epoch %d, or up to epoch %d.", e.Host, m.Loser.Released, l.Released)
+		m.contradicted(e, "%s has two conflicting records of its released output: up to epoch %d, or up to epoch %d.", e.Host, m.Loser.Released, l.Released)
 	}
 }
 
@@ -314,7 +314,7 @@ func (m *move) judge() {
 	s, l, d := m.Survivor, m.Loser, m.Decision
 	if s != nil {
 		if s.Epoch != s.Acked {
-			m.contradicted(nil, "%s had acknowledged epoch %d, and went on from epoch %d.", m.To, s.Acked, s.Epoch)
+			m.contradicted(nil, "%s had acknowledged epoch %d, but resumed from epoch %d.", m.To, s.Acked, s.Epoch)
 		}
 		for _, us := range []*int64{s.DetectUS, s.DecideUS, s.ActivateUS, s.AnnounceUS} {
 			if us != nil {
@@ -324,24 +324,24 @@ func (m *move) judge() {
 	}
 	if s != nil && l != nil {
 		if l.Released > s.Epoch {
-			m.contradicted(nil, "%s had let out output of epoch %d, and %s went on from epoch %d: clients may have seen what the guest has forgotten.", m.From, l.Released, m.To, s.Epoch)
+			m.contradicted(nil, "%s had released output of epoch %d, but %s resumed from epoch %d: clients may have seen state that the guest has lost.", m.From, l.Released, m.To, s.Epoch)
 		}
 		if l.Agreed > s.Epoch+1 || l.Agreed > s.Epoch && !s.Ran {
-			m.contradicted(nil, "%s had let out output of epoch %d in lockstep, and %s did not go on from the run that had sent the same: clients may have seen what the guest has forgotten.", m.From, l.Agreed, m.To)
+			m.contradicted(nil, "%s had released output of epoch %d in lockstep, but %s did not resume from the run that produced the same output: clients may have seen state that the guest has lost.", m.From, l.Agreed, m.To)
 		}
 		if l.Acked > s.Acked {
-			m.contradicted(nil, "%s got the acknowledgement of epoch %d, and %s has acknowledged none after epoch %d.", m.From, l.Acked, m.To, s.Acked)
+			m.contradicted(nil, "%s received the acknowledgement of epoch %d, but %s acknowledged none after epoch %d.", m.From, l.Acked, m.To, s.Acked)
 		}
 		if s.Epoch > l.Captured {
-			m.contradicted(nil, "%s went on from epoch %d, and %s has captured none after epoch %d.", m.To, s.Epoch, m.From, l.Captured)
+			m.contradicted(nil, "%s resumed from epoch %d, but %s captured none after epoch %d.", m.To, s.Epoch, m.From, l.Captured)
 		}
 	}
 	if s != nil && d != nil {
 		if d.Primary != s.Process || d.Mode != s.Mode {
-			m.contradicted(nil, "%s says that term %d gives the guest to %s (%s), and %s that it gives it to %s (%s).", m.decision.Host, m.Term, d.Primary, d.Mode, m.To, s.Process, s.Mode)
+			m.contradicted(nil, "%s reports that term %d assigns the guest to %s (%s), and %s that it assigns it to %s (%s).", m.decision.Host, m.Term, d.Primary, d.Mode, m.To, s.Process, s.Mode)
 		}
 		if d.Epoch > s.Epoch {
-			m.contradicted(nil, "%s says that the guest was given as of epoch %d, and %s went on from epoch %d.", m.decision.Host, d.Epoch, m.To, s.Epoch)
+			m.contradicted(nil, "%s reports that the guest was assigned as of epoch %d, but %s resumed from epoch %d.", m.decision.Host, d.Epoch, m.To, s.Epoch)
 		}
 	}
 	switch {

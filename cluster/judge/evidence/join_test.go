@@ -82,20 +82,20 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		says    []string
 	}{
 		{"all three speak", func(*scene) {}, Measured, 1, []string{
-			"Takeover of guest ehr from a to b, 2026-03-01 12:00:00 UTC: nothing lost (measured), gap 103.0 ms.", "It had noticed: silence on the stream.",
-			"Term 4 ended, and term 5 began. The witness w has recorded that entry 41", "whose output had left is 68", "held 4 pieces", "None, by measurement",
-			"100.0 ms to detect, 2.0 ms to decide, 0.90 ms to activate, 0.10 ms to announce", "3 frames of the guest", "got 1 frame again", "No test of the plan",
+			"Takeover of guest ehr from a to b, 2026-03-01 12:00:00 UTC: nothing lost (measured), gap 103.0 ms.", "It had detected: silence on the stream.",
+			"Term 4 ended, and term 5 began. The witness w recorded that Raft log entry 41", "released output up to epoch 68", "held 4 pieces", "None, by measurement",
+			"100.0 ms to detect, 2.0 ms to decide, 0.90 ms to activate, 0.10 ms to announce", "3 frames of the guest", "got 1 frame again", "No failover test",
 		}},
 		{"the last epoch's output had left", func(c *scene) { c.l.Acked, c.l.Released = 70, 70 }, Measured, 1, nil},
 		{"output had left that the survivor's run had sent too", func(c *scene) { c.l.Agreed, c.s.Ran = 71, true }, Measured, 1, []string{"in lockstep, up to epoch 71"}},
-		{"the old host lost its power", func(c *scene) { c.silent = []string{"a"} }, Rule, 1, []string{"a has no record", "by the program's rule", "This is no measurement"}},
-		{"the old host is still away", func(c *scene) { c.away = "a" }, Rule, 1, []string{"The log of a is not here"}},
+		{"the old host lost its power", func(c *scene) { c.silent = []string{"a"} }, Rule, 1, []string{"a has no record", "by design", "This is not a measurement"}},
+		{"the old host is still away", func(c *scene) { c.away = "a" }, Rule, 1, []string{"The log of a is not available"}},
 		{"the old process was killed", func(c *scene) {
 			c.silent, c.more = []string{"a"}, []audit.Event{line("a", audit.Fault, 4, 0, m{"process": "a/1", "code": -1})}
-		}, Rule, 1, []string{"Its daemon has recorded that end (code -1)", "old host a"}},
+		}, Rule, 1, []string{"Its daemon recorded the exit (code -1)", "old host a"}},
 		{"an earlier time of that process as the primary", func(c *scene) { c.l.Tenure = 1 }, Rule, 1, nil},
-		{"no witness", func(c *scene) { c.away = "w" }, Measured, 1, []string{"No witness's record"}},
-		{"only the witness", func(c *scene) { c.silent = []string{"b"} }, Unknown, 1, []string{"does not say that the guest ran", "this reason: silence"}},
+		{"no witness", func(c *scene) { c.away = "w" }, Measured, 1, []string{"No witness record"}},
+		{"only the witness", func(c *scene) { c.silent = []string{"b"} }, Unknown, 1, []string{"does not show that the guest ran", "this reason: silence"}},
 		{"an earlier version", func(c *scene) {
 			c.silent, c.more = []string{"a", "b", "w"}, []audit.Event{
 				line("b", audit.Takeover, 5, 0, m{"epoch": 12345678, "mode": "solo"}), line("b", audit.Takeover, 9, time.Minute, m{"epoch": 3, "count": 2}),
@@ -108,31 +108,31 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		{"a surrender", func(c *scene) {
 			c.s.DetectUS, c.s.DecideUS, c.s.Cause = nil, nil, ""
 			c.more = []audit.Event{line("a", audit.Surrender, 5, 0, m{"to": "b/2", "reason": "disk: gone"})}
-		}, Measured, 1, []string{"gave it up: disk: gone.", "before the decision was not measured"}},
+		}, Measured, 1, []string{"handed it over: disk: gone.", "before the decision was not measured"}},
 		{"a test", func(c *scene) { switchover(c); c.more = []audit.Event{order(-time.Second, "Q1")} }, Measured, 1, []string{
-			"ada ordered it as a test: “Q1”", "last tested on 2026-03-01 12:00:00 UTC, by a switchover, which passed", "switchover (test)", "arrival of the final epoch",
+			"ada requested it as a test: “Q1”", "last tested on 2026-03-01 12:00:00 UTC, by a switchover, which passed", "switchover (test)", "arrival of the final epoch",
 		}},
 		{"a test that failed, and a real switchover after it", func(c *scene) {
 			switchover(c)
 			c.more = []audit.Event{order(-time.Minute, "Q1"), order(-time.Second, "")}
-		}, Measured, 2, []string{"ada ordered it.", "no record says that it was carried out", "did not pass. No test has passed yet."}},
+		}, Measured, 2, []string{"ada ordered it.", "no record of completion", "did not pass. No test has passed yet."}},
 		{"a host gives the guest away", func(c *scene) {
 			switchover(c)
 			c.more = []audit.Event{line("a", audit.Fault, 4, 0, m{"to": "b", "reason": "its cable is dead"})}
-		}, Measured, 1, []string{"a gave the guest away by itself: its cable is dead."}},
+		}, Measured, 1, []string{"a evacuated the guest automatically: its cable is dead."}},
 		{"an earlier guest of that name had the same term", func(c *scene) {
 			s := c.s
 			s.Process, s.From, s.Epoch, s.Acked = "b/8", "a/9", 7, 7
 			c.more = []audit.Event{line("b", audit.Evidence, 5, -time.Minute, s.Detail())}
 		}, Measured, 2, nil},
 
-		{"output had left that the survivor lacks", func(c *scene) { c.l.Released = 71 }, Contradicted, 1, []string{"clients may have seen what the guest has forgotten", "Not proven"}},
-		{"the survivor has dropped a run that was heard", func(c *scene) { c.l.Agreed = 71 }, Contradicted, 1, []string{"did not go on from the run"}},
-		{"output had left by a later run than the survivor's", func(c *scene) { c.l.Agreed, c.s.Ran = 72, true }, Contradicted, 1, []string{"did not go on from the run"}},
-		{"an acknowledgement that nobody gave", func(c *scene) { c.l.Acked = 71 }, Contradicted, 1, []string{"has acknowledged none after epoch 70"}},
-		{"an epoch that nobody captured", func(c *scene) { c.l.Captured = 69 }, Contradicted, 1, []string{"has captured none after epoch 69"}},
-		{"not from the acknowledged epoch", func(c *scene) { c.s.Acked, c.silent = 71, []string{"a"} }, Contradicted, 1, []string{"had acknowledged epoch 71, and went on from epoch 70"}},
-		{"the witness names another process", func(c *scene) { c.witness["primary"] = "c/3" }, Contradicted, 1, []string{"gives the guest to c/3"}},
+		{"output had left that the survivor lacks", func(c *scene) { c.l.Released = 71 }, Contradicted, 1, []string{"clients may have seen state that the guest has lost", "Not proven"}},
+		{"the survivor has dropped a run that was heard", func(c *scene) { c.l.Agreed = 71 }, Contradicted, 1, []string{"did not resume from the run"}},
+		{"output had left by a later run than the survivor's", func(c *scene) { c.l.Agreed, c.s.Ran = 72, true }, Contradicted, 1, []string{"did not resume from the run"}},
+		{"an acknowledgement that nobody gave", func(c *scene) { c.l.Acked = 71 }, Contradicted, 1, []string{"acknowledged none after epoch 70"}},
+		{"an epoch that nobody captured", func(c *scene) { c.l.Captured = 69 }, Contradicted, 1, []string{"captured none after epoch 69"}},
+		{"not from the acknowledged epoch", func(c *scene) { c.s.Acked, c.silent = 71, []string{"a"} }, Contradicted, 1, []string{"had acknowledged epoch 71, but resumed from epoch 70"}},
+		{"the witness names another process", func(c *scene) { c.witness["primary"] = "c/3" }, Contradicted, 1, []string{"assigns the guest to c/3"}},
 		{"the witness names a later epoch", func(c *scene) { c.witness["epoch"] = 71 }, Contradicted, 1, []string{"as of epoch 71"}},
 		{"the survivor speaks for the loser", func(c *scene) {
 			c.silent, c.more = []string{"a"}, []audit.Event{line("b", audit.Evidence, 5, 0, c.l.Detail())}
@@ -141,12 +141,12 @@ func TestWhatTheRecordsProve(t *testing.T) {
 			l := c.l
 			l.Released = 60
 			c.more = []audit.Event{line("a", audit.Evidence, 6, 0, l.Detail())}
-		}, Contradicted, 1, []string{"they differ"}},
+		}, Contradicted, 1, []string{"two conflicting records"}},
 		{"two survivors", func(c *scene) {
 			s := c.s
 			s.Process = "c/3"
 			c.more = []audit.Event{line("c", audit.Evidence, 5, time.Minute, s.Detail())}
-		}, Contradicted, 1, []string{"Two records differ", "contradiction c"}},
+		}, Contradicted, 1, []string{"Two records disagree", "contradiction c"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene()
@@ -188,7 +188,7 @@ func TestWhenThePlanWasLastTested(t *testing.T) {
 		e    audit.Event
 		want string
 	}{
-		{qualified(0, "fit", "a"), "No test of the plan"},
+		{qualified(0, "fit", "a"), "No failover test"},
 		{qualified(day, "fit", "a", "b"), "2026-03-02 12:00:00 UTC, by a qualification, which passed."},
 		{line("b", audit.Drill, 4, 2*day, m{"outcome": "passed"}), "2026-03-03 12:00:00 UTC, by a drill, which passed."},
 		{line("b", audit.Drill, 4, 3*day, m{"outcome": "broken-off", "reason": "no memory"}), "2026-03-03 12:00:00 UTC, by a drill, which passed."},
@@ -225,7 +225,7 @@ func TestWhatIsLeftOutIsSaid(t *testing.T) {
 	var logs Logs
 	logs.Add("a", p)
 	remarks := strings.Join(logs.Remarks, " ")
-	if err != nil || len(logs.Events) != Most || logs.Events[0].Host != "a" || !strings.Contains(remarks, "up to 2026-03-01 12:00:01 UTC are left out") || !strings.Contains(remarks, "were changed") {
+	if err != nil || len(logs.Events) != Most || logs.Events[0].Host != "a" || !strings.Contains(remarks, "up to 2026-03-01 12:00:01 UTC are omitted") || !strings.Contains(remarks, "has modified lines") {
 		t.Errorf("%v, %d events: %s", err, len(logs.Events), remarks)
 	}
 }

@@ -58,8 +58,8 @@ func record(of string, e *audit.Event) Record {
 
 var claims = map[Basis]string{
 	Measured:     "nothing lost (measured)",
-	Rule:         "nothing lost (by the program's rule, not measured)",
-	Unknown:      "no record says that the guest went on",
+	Rule:         "nothing lost (by design, not measured)",
+	Unknown:      "no record shows that the guest resumed",
 	Contradicted: "THE RECORDS CONTRADICT EACH OTHER",
 }
 
@@ -91,7 +91,7 @@ func (m *move) entry(guest string, read []string) Entry {
 	add("Old primary", m.lost(read))
 	add("Data lost (RPO)", m.loss())
 	add("Gap (RTO)", m.gap())
-	add("Sent again", m.repeated())
+	add("Retransmitted", m.repeated())
 	add("Clients", m.clients())
 	for _, r := range []struct {
 		of string
@@ -115,19 +115,19 @@ func (m *move) old() string { return cmp.Or(m.From, "the old host") }
 func (m *move) noticed() string {
 	switch {
 	case m.order != nil && m.Drill != "":
-		return fmt.Sprintf("%s ordered it as a test: “%s”.", person(m.order), m.Drill)
+		return fmt.Sprintf("%s requested it as a test: “%s”.", person(m.order), m.Drill)
 	case m.order != nil && m.order.Kind == audit.Operator:
-		return person(m.order) + " ordered it."
+		return person(m.order) + " requested it."
 	case m.order != nil:
-		return fmt.Sprintf("%s gave the guest away by itself: %s.", m.order.Host, said(text(m.order, "reason")))
+		return fmt.Sprintf("%s evacuated the guest automatically: %s.", m.order.Host, said(text(m.order, "reason")))
 	case m.surrender != nil:
-		return fmt.Sprintf("%s could not run the guest any more, and gave it up: %s.", m.surrender.Host, said(text(m.surrender, "reason")))
+		return fmt.Sprintf("%s could no longer run the guest, and handed it over: %s.", m.surrender.Host, said(text(m.surrender, "reason")))
 	case m.Survivor != nil && m.Survivor.Cause != "":
-		return fmt.Sprintf("%s asked for the guest. It had noticed: %s.", m.To, said(m.Survivor.Cause))
+		return fmt.Sprintf("%s requested the failover. It had detected: %s.", m.To, said(m.Survivor.Cause))
 	case m.Decision != nil && m.Decision.Reason != "":
 		return fmt.Sprintf("The witness has recorded this reason: %s.", said(m.Decision.Reason))
 	}
-	return "No record says why."
+	return "No reason is recorded."
 }
 
 func (m *move) decided() string {
@@ -136,58 +136,60 @@ func (m *move) decided() string {
 		terms = fmt.Sprintf("Term %d ended, and term %d began.", m.Survivor.FromTerm, m.Term)
 	}
 	if d := m.Decision; d != nil {
-		return fmt.Sprintf("%s The witness %s has recorded that entry %d of Raft's log gives the guest to %s.", terms, m.decision.Host, d.Index, hostOf(d.Primary))
+		return fmt.Sprintf("%s The witness %s recorded that Raft log entry %d assigns the guest to %s.", terms, m.decision.Host, d.Index, hostOf(d.Primary))
 	}
-	return terms + " No witness's record of that is here."
+	return terms + " No witness record is available."
 }
 
 func (m *move) survived(read []string) string {
 	switch s := m.Survivor; {
 	case s != nil:
-		return fmt.Sprintf("%s had acknowledged epoch %d last, and the guest went on from epoch %d (digest %s).", m.To, s.Acked, s.Epoch, s.Digest)
+		return fmt.Sprintf("%s had last acknowledged epoch %d, and the guest resumed from epoch %d (digest %s).", m.To, s.Acked, s.Epoch, s.Digest)
 	case m.ran != nil:
-		return fmt.Sprintf("The guest went on on %s from epoch %s. That process has recorded no more: it was of an earlier version, or ended at once.", m.To, plain.Value(m.ran.Detail["epoch"]))
+		return fmt.Sprintf("The guest resumed on %s from epoch %s. That process recorded no details: it ran an earlier version, or exited immediately.", m.To, plain.Value(m.ran.Detail["epoch"]))
 	case !slices.Contains(read, m.To):
-		return fmt.Sprintf("The log of %s is not here.", m.To)
+		return fmt.Sprintf("The log of %s is not available.", m.To)
 	}
-	return fmt.Sprintf("The log of %s does not say that the guest ran there.", m.To)
+	return fmt.Sprintf("The log of %s does not show that the guest ran there.", m.To)
 }
 
 func (m *move) lost(read []string) string {
 	switch l := m.Loser; {
 	case l != nil:
-		left := "It had let out nothing"
+		left := "It had released no output"
 		if l.Released != 0 {
-			left = fmt.Sprintf("The newest epoch whose output had left is %d", l.Released)
+			left = fmt.Sprintf("It had released output up to epoch %d", l.Released)
 		}
 		if l.Agreed > l.Released {
-			left += fmt.Sprintf(", apart from what the replica had sent too, in lockstep, up to epoch %d", l.Agreed)
+			left += fmt.Sprintf(", apart from output that the replica had matched in lockstep, up to epoch %d", l.Agreed)
 		}
 		if l.Dropped > 0 {
-			left += fmt.Sprintf(". It held %s, and let none of that out", count(l.Dropped, "piece of output", "pieces of output"))
+			left += fmt.Sprintf(". It held %s, and released none", count(l.Dropped, "output item", "output items"))
 		}
-		return fmt.Sprintf("%s had captured epoch %d last, and got the acknowledgement of epoch %d. %s.", m.From, l.Captured, l.Acked, left)
+		return fmt.Sprintf("%s had last captured epoch %d, and received the acknowledgement of epoch %d. %s.", m.From, l.Captured, l.Acked, left)
 	case m.Survivor == nil:
 		return ""
 	case m.ended != nil:
-		return fmt.Sprintf("The process on %s ended before it could say what it had let out. Its daemon has recorded that end (%s).",
+		return fmt.Sprintf("The process on %s exited before it could record its released output. Its daemon recorded the exit (%s).",
 			m.From, cmp.Or(said(text(m.ended, "reason")), "code "+plain.Value(m.ended.Detail["code"])))
 	case !slices.Contains(read, m.From):
-		return fmt.Sprintf("The log of %s is not here, so it is not known what that host had let out.", m.From)
+		return fmt.Sprintf("The log of %s is not available, so its released output is unknown.", m.From)
 	}
-	return fmt.Sprintf("%s has no record of what it had let out. A host that loses its power or crashes writes none, nor does an earlier version; one that hangs or is cut off writes it when it is back.", m.From)
+	return fmt.Sprintf("%s has no record of its released output. A host that loses power or crashes writes none, nor does an earlier version; "+
+		"one that hangs or is isolated writes it when it recovers.", m.From)
 }
 
 func (m *move) loss() string {
 	switch m.Basis {
 	case Measured:
-		return fmt.Sprintf("None, by measurement: the guest went on from epoch %d, and no output of a later epoch had left %s. Whatever anybody outside had seen, the guest still knew.", m.Survivor.Epoch, m.From)
+		return fmt.Sprintf("None, by measurement: the guest resumed from epoch %d, and no output of a later epoch had left %s. The guest kept all state that clients had seen.", m.Survivor.Epoch, m.From)
 	case Rule:
-		return fmt.Sprintf("None, by the program's rule: a primary lets out nothing before its replica has acknowledged the epoch, and the replica goes on from the last one that it has acknowledged. This is no measurement: no record says what %s had let out.", m.old())
+		return fmt.Sprintf("None, by design: a primary releases no output before its replica has acknowledged the epoch, and the replica resumes from the last "+
+			"acknowledged epoch. This is not a measurement: no record shows what %s had released.", m.old())
 	case Contradicted:
 		return "Not proven: the records contradict each other."
 	}
-	return "Not known."
+	return "Unknown."
 }
 
 func (m *move) gap() string {
@@ -204,14 +206,14 @@ func (m *move) gap() string {
 			phases = append(phases, took(*p.us)+" "+p.what)
 		}
 	}
-	from, to, more := "the last sign of life of "+m.old(), "the guest's first frame", ""
+	from, to, more := "the last message from "+m.old(), "the guest's first frame", ""
 	switch {
 	case m.kind == Switchover:
-		from, more = "the arrival of the final epoch", " Before that the guest stood still while that epoch was captured and sent."
+		from, more = "the arrival of the final epoch", " Before that the guest was paused while that epoch was captured and sent."
 	case s.DecideUS == nil:
 		from, more = "the decision", " The time before the decision was not measured."
 	case s.DetectUS == nil:
-		from, more = "the question to Raft", " The time before that question was not measured."
+		from, more = "the Raft proposal", " The time before that proposal was not measured."
 	}
 	switch {
 	case s.AnnounceUS == nil:
@@ -229,7 +231,7 @@ func (m *move) repeated() string {
 	if m.Survivor.Resent+m.Survivor.Injected == 0 {
 		return "Nothing."
 	}
-	return fmt.Sprintf("%s that may not have left %s. The guest got %s again that had arrived there after its last epoch.",
+	return fmt.Sprintf("%s that may not have left %s. The guest received %s again that had arrived there after its last epoch.",
 		count(m.Survivor.Resent, "frame of the guest", "frames of the guest"), m.old(), count(m.Survivor.Injected, "frame", "frames"))
 }
 
@@ -237,9 +239,9 @@ func (m *move) clients() string {
 	if m.Survivor == nil || m.Basis == Contradicted {
 		return ""
 	}
-	s := "They could notice a pause as long as the gap. It is longer for one whose request arrived within the gap: TCP sends that again after its own time, on Linux 200 ms or more."
+	s := "They could notice a pause as long as the gap. It is longer for a request that arrived within the gap: TCP retransmits it after a timeout, on Linux 200 ms or more."
 	if m.Survivor.Resent > 0 {
-		s += " Frames may have come twice, which TCP discards and a service on UDP sees."
+		s += " Frames may have been duplicated, which TCP discards and a UDP service sees."
 	}
 	return s + " The guest kept its connections."
 }
@@ -267,7 +269,7 @@ func test(e *audit.Event) (Entry, bool) {
 	case audit.Operator:
 		o, _ := read[Order](e)
 		entry.Kind, entry.Test, entry.Records[0].Of = Switchover, true, "order"
-		entry.Outcome = fmt.Sprintf("ordered by %s, and no record says that it was carried out; “%s”", person(e), o.Drill)
+		entry.Outcome = fmt.Sprintf("requested by %s, with no record of completion; “%s”", person(e), o.Drill)
 		return entry, o.Drill != ""
 	default:
 		return entry, false
@@ -279,10 +281,10 @@ func test(e *audit.Event) (Entry, bool) {
 func tested(entries []Entry) (string, time.Time) {
 	last := slices.IndexFunc(entries, func(e Entry) bool { return e.Test })
 	if last < 0 {
-		return "No test of the plan for the loss of a host is recorded: no drill, no switchover as a test, no qualification of a pair.", time.Time{}
+		return "No failover test is recorded: no drill, test switchover or pair qualification.", time.Time{}
 	}
 	e := entries[last]
-	s := fmt.Sprintf("The plan for the loss of a host was last tested on %s, by a %s", When(e.At), e.Kind)
+	s := fmt.Sprintf("Failover was last tested on %s, by a %s", When(e.At), e.Kind)
 	switch good := slices.IndexFunc(entries, func(e Entry) bool { return e.Passed }); {
 	case good == last:
 		s += ", which passed."

@@ -220,7 +220,7 @@ func Judge(f Facts) Health {
 		}
 	}
 	if host := f.Guest.Primary.Host; f.life(f.Guest.Primary) == lives && f.Guest.Runs() && f.Hosts[host].Ends {
-		h.Reasons = append([]Reason{{Code: HostEnds, Host: host, Text: host + " shuts down: the guest goes to its replica, or ends"}}, h.Reasons...)
+		h.Reasons = append([]Reason{{Code: HostEnds, Host: host, Text: host + " is shutting down: the guest moves to its replica, or stops"}}, h.Reasons...)
 	}
 	if len(h.Reasons) == 0 {
 		h.doing = f.doing(h.State)
@@ -295,13 +295,13 @@ func (f *Facts) spoils() []Reason {
 		all = append(all, f.hostSilent(a.Replica.Host, "which holds the guest's replica"))
 	case ended:
 		all = append(all, Reason{
-			Code: ReplicaEnded, Host: a.Replica.Host, Text: fmt.Sprintf("the guest's replica on %s has ended", a.Replica.Host),
-			Remedy: fmt.Sprintf("%s makes another one by itself; if it does not, its daemon's log says why", a.Replica.Host),
+			Code: ReplicaEnded, Host: a.Replica.Host, Text: fmt.Sprintf("the guest's replica on %s has exited", a.Replica.Host),
+			Remedy: fmt.Sprintf("%s starts a new one automatically; if it does not, check its daemon's log", a.Replica.Host),
 		})
 	}
 	if p := f.process(a.Replica); p != nil && p.Status != nil && p.Status.NoRoom != "" {
 		all = append(all, Reason{
-			Code: NoRoom, Host: a.Replica.Host, Text: fmt.Sprintf("a takeover by %s would wait for room: %s", a.Replica.Host, p.Status.NoRoom), Remedy: "make room there",
+			Code: NoRoom, Host: a.Replica.Host, Text: fmt.Sprintf("a failover to %s would wait for disk space: %s", a.Replica.Host, p.Status.NoRoom), Remedy: "free up disk space there",
 		})
 	}
 	if p := f.process(a.Replica); p != nil && p.Status != nil {
@@ -312,7 +312,7 @@ func (f *Facts) spoils() []Reason {
 			if t.Code == NoMedium {
 				t.Remedy += fmt.Sprintf(", or empty the drive with `pollux guest cdrom %s --eject`", plain.Shell(a.Guest))
 				if a.Spec.CDROM.Second.Medium != "" {
-					t.Remedy += " (the second one: with --drive 1)"
+					t.Remedy += " (for the second drive, add --drive 1)"
 				}
 				all = append(all, t.Reason)
 			}
@@ -383,7 +383,7 @@ func (f *Facts) nobodyElse() (all []Reason) {
 
 func (f *Facts) hostSilent(host, what string) Reason {
 	return Reason{
-		Code: HostSilent, Host: host, Since: f.Silent[host], Text: fmt.Sprintf("the daemon of %s, %s, does not answer", host, what),
+		Code: HostSilent, Host: host, Since: f.Silent[host], Text: fmt.Sprintf("the daemon of %s, %s, is not responding", host, what),
 		Remedy: fmt.Sprintf("start it on %s (`systemctl start pollux`), or repair that host or its network", host),
 	}
 }
@@ -396,12 +396,12 @@ func (f *Facts) noMajority(without string) Reason {
 	if len(there) > 0 {
 		who = "only " + strings.Join(there, " and ")
 	}
-	r.Text = fmt.Sprintf("%d of %d voters have to answer for a decision, and %s would", votes.Needed(), len(votes), who)
+	r.Text = fmt.Sprintf("quorum needs %d of %d voters, and %s would remain", votes.Needed(), len(votes), who)
 	if without != "" {
-		r.Text = fmt.Sprintf("without %s nothing can be decided: %s", without, r.Text)
+		r.Text = fmt.Sprintf("without %s there is no quorum: %s", without, r.Text)
 	}
 	if len(f.Voters) < 3 {
-		r.Remedy = "let a witness join (`pollux token NAME --role witness`)"
+		r.Remedy = "add a witness (`pollux token NAME --role witness`)"
 	}
 	return r
 }
@@ -425,15 +425,15 @@ func (f *Facts) down(state string) []Reason {
 			switch {
 			case p.IsZero():
 			case f.life(p) == silent:
-				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s and does not answer", p.Host, did), Since: f.Silent[p.Host]})
+				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s and is not responding", p.Host, did), Since: f.Silent[p.Host]})
 			case f.life(p) == ended:
-				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s, and its process has ended", p.Host, did)})
+				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s, and its process has exited", p.Host, did)})
 			}
 		}
 	}
 	if _, answers := f.Hosts[a.Booter(f.answers)]; !answers && a.CurrentDisk.Host != "" && (state == Lost || !a.Runs()) {
 		all = append(all, Reason{
-			Code: NoDisk, Host: a.CurrentDisk.Host, Text: fmt.Sprintf("its current disk is on %s, which does not answer", a.CurrentDisk.Host), Since: f.Silent[a.CurrentDisk.Host],
+			Code: NoDisk, Host: a.CurrentDisk.Host, Text: fmt.Sprintf("its current disk is on %s, which is not responding", a.CurrentDisk.Host), Since: f.Silent[a.CurrentDisk.Host],
 		})
 	}
 	if i := slices.IndexFunc(all, func(r Reason) bool { return r.Code != NoMajority }); i >= 0 && state != Unknown {
@@ -456,7 +456,7 @@ func (f *Facts) order() string {
 	if len(off) == 0 {
 		return ""
 	}
-	back := fmt.Sprintf("bring %s back, daemon included: the guest then goes on by itself", strings.Join(off, " and "))
+	back := fmt.Sprintf("bring %s and its daemon back: the guest then continues automatically", strings.Join(off, " and "))
 	if len(here) == 0 {
 		return back
 	}
@@ -470,7 +470,7 @@ func (f *Facts) order() string {
 			order = append(order, "--host-off", p.Host)
 		}
 	}
-	return fmt.Sprintf("%s. If that can't be, and %s is without power for certain: `%s --accept-loss REASON` starts it from the disk of %s, and %s",
+	return fmt.Sprintf("%s. If that is impossible and %s is certainly powered off: `%s --accept-loss REASON` starts it from the disk of %s, and %s",
 		back, strings.Join(off, " and "), plain.Shell(order...), host, f.loss(host))
 }
 
@@ -481,11 +481,11 @@ func (f *Facts) loss(host string) string {
 	case !a.Spec.KeepsState():
 		return "the guest keeps nothing on its disks"
 	case host == a.CurrentDisk.Host && len(a.Unproven) == 0:
-		return "nothing is lost that the guest had made durable"
+		return "no flushed write is lost"
 	case a.Mode == pact.Protected:
 		return "what the guest wrote in the last moments before the outage may be lost"
 	}
-	return fmt.Sprintf("all that the guest wrote since %s held its replica is lost", host)
+	return fmt.Sprintf("everything that the guest wrote since %s held its replica is lost", host)
 }
 
 // Sentence says why the guest is not as it should be, since when, and what to do; empty: all is well.
@@ -528,11 +528,11 @@ func (h Health) wrong(a pact.Assignment) string {
 	case a.Desired != pact.DesiredRunning:
 		return ""
 	case h.State == Lost:
-		return fmt.Sprintf("guest %s can't be started by itself", a.Guest)
+		return fmt.Sprintf("guest %s can't be started automatically", a.Guest)
 	case h.State == Down:
 		return fmt.Sprintf("guest %s is down", a.Guest)
 	case h.State == Unknown:
-		return fmt.Sprintf("whether guest %s runs is not known here", a.Guest)
+		return fmt.Sprintf("the state of guest %s is unknown to this member", a.Guest)
 	case h.State != Protected && len(a.Spec.Hosts) > 1, h.State == Starting && len(h.Reasons) > 0:
 		return fmt.Sprintf("guest %s is not protected (%s)", a.Guest, h.State)
 	}

@@ -85,18 +85,18 @@ func TestJudge(t *testing.T) {
 
 		// A takeover would fail.
 		{"the witness is away", facts(silence("w")), Unprotected, "no-majority ", "bring the missing voters back"},
-		{"two members, and the guest's host alone votes", facts(silence("w"), func(f *Facts) { f.Voters = []string{"a"} }), Unprotected, "no-majority ", "let a witness join"},
+		{"two members, and the guest's host alone votes", facts(silence("w"), func(f *Facts) { f.Voters = []string{"a"} }), Unprotected, "no-majority ", "add a witness"},
 		{"two members, and the replica's host alone votes", facts(silence("w"), func(f *Facts) { f.Voters = []string{"b"} }), Protected, "", ""},
 		{"the replica's daemon is away", facts(silence("b")), Unprotected, "no-majority ,host-silent b", "start it on b"},
 		{"the same, and five vote", facts(silence("b"), func(f *Facts) {
 			f.Voters = []string{"a", "b", "c", "d", "w"}
 			f.Hosts["c"], f.Hosts["d"] = Host{}, Host{}
 		}), Unprotected, "host-silent b", "start it on b"},
-		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "makes another one"},
+		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "starts a new one"},
 		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Older: true} }), Protected, "", ""},
 		{"the replica has said nothing yet", facts(says("b", Process{Party: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
-		{"the replica's disk is full", facts(says("b", Process{Party: onB, Status: &link.Status{Term: 5, Mode: "protected", Environment: link.Environment{NoRoom: "disk 0"}}})), Unprotected, "no-room b", "make room there"},
+		{"the replica's disk is full", facts(says("b", Process{Party: onB, Status: &link.Status{Term: 5, Mode: "protected", Environment: link.Environment{NoRoom: "disk 0"}}})), Unprotected, "no-room b", "free up disk space there"},
 		{"the replica's journal lags", facts(says("b", Process{Party: onB, Status: &link.Status{
 			Party: onB, Term: 5, Mode: "protected", Facts: []link.Fact{{Kind: link.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
 		{"the replica's host lacks the medium", facts(says("b", Process{Party: onB, Status: &link.Status{
@@ -113,7 +113,7 @@ func TestJudge(t *testing.T) {
 		}), Protected, "", ""},
 
 		{"its host shuts down", facts(ends("a")), Protected, "host-ends a", ""},
-		{"its host shuts down, and it is alone", facts(assigned(solo), ends("a")), Solo, "host-ends a", "a shuts down: the guest"},
+		{"its host shuts down, and it is alone", facts(assigned(solo), ends("a")), Solo, "host-ends a", "a is shutting down: the guest"},
 
 		// It runs otherwise.
 		{"solo", facts(assigned(solo)), Solo, "", "is not protected (solo)"},
@@ -134,16 +134,16 @@ func TestJudge(t *testing.T) {
 		{"the primary's host", facts(silence("b"), says("a"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b",
 			"`pollux guest start ehr --host a --host-off b --accept-loss REASON` starts it from the disk of a, and nothing is lost"},
 		{"the replica's host alone", facts(silence("a", "w"), says("b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "bring the missing voters back"},
-		{"the witness alone", facts(silence("a", "b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "not known here"},
+		{"the witness alone", facts(silence("a", "b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "unknown to this member"},
 		{"both hosts", facts(says("a"), says("b")), Starting, "", "is not protected (starting)"},
 		{"both hosts, and the witness not yet", facts(says("a"), says("b"), silence("w")), Starting, "", "is not protected (starting)"},
 		// And otherwise:
-		{"its only host is lost", facts(silence("a"), assigned(solo), says("b")), Down, "nobody-runs-it a", "all that the guest wrote since b held its replica is lost"},
+		{"its only host is lost", facts(silence("a"), assigned(solo), says("b")), Down, "nobody-runs-it a", "everything that the guest wrote since b held its replica is lost"},
 		{"a guest without a second host", facts(silence("a"), assigned(solo), assigned(func(a *pact.Assignment) { a.Spec.Hosts = []string{"a"} })), Down, "nobody-runs-it a", "bring a back"},
 		{"the primary is lost, the twin's daemon is away", facts(says("a"), silence("b"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b", "bring b back"},
-		{"it was alone, and its process has ended", facts(assigned(solo), says("a"), says("b"), gone(onA)), Starting, "", "is not protected (starting)"},
+		{"it was alone, and its process has exited", facts(assigned(solo), says("a"), says("b"), gone(onA)), Starting, "", "is not protected (starting)"},
 		{"it starts", facts(assigned(stopped), says("a"), says("b")), Starting, "", "is not protected (starting)"},
-		{"its disk's host is away", facts(assigned(stopped), silence("a"), notes("b", "the current disk is on a")), Lost, "no-disk a", "can't be started by itself"},
+		{"its disk's host is away", facts(assigned(stopped), silence("a"), notes("b", "the current disk is on a")), Lost, "no-disk a", "can't be started automatically"},
 		{"its hosts are away", facts(assigned(stopped), silence("a", "b"), func(f *Facts) { f.Voters = []string{"w"} }), Lost, "no-disk a", "bring a and b back"},
 
 		// Nobody wants it.
@@ -176,12 +176,12 @@ func TestDetail(t *testing.T) {
 	if d := Judge(f).Detail; d != "b: no bridge lan" {
 		t.Errorf("%q", d)
 	}
-	f.Hosts["a"].Processes[0].Status.Detail = "the guest waits"
-	if d := Judge(f).Detail; d != "b: no bridge lan; the guest waits" {
+	f.Hosts["a"].Processes[0].Status.Detail = "the guest is waiting"
+	if d := Judge(f).Detail; d != "b: no bridge lan; the guest is waiting" {
 		t.Errorf("%q", d)
 	}
 	f = facts(assigned(stopped), silence("a"), notes("b", "no program"))
-	if d := Judge(f).Detail; d != "its current disk is on a, which does not answer; b: no program" {
+	if d := Judge(f).Detail; d != "its current disk is on a, which is not responding; b: no program" {
 		t.Errorf("%q", d)
 	}
 }

@@ -86,19 +86,19 @@ func (f *Facts) doing(state string) string {
 			return ""
 		}
 		if to := f.knows(link.FactNoStream); to != nil && !f.lacks(to.Host) {
-			return "the replica on " + to.Host + " is about to be filled"
+			return "the replica on " + to.Host + " is about to synchronize"
 		}
 		others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), func(h string) bool { return h == a.Primary.Host })
-		return "the guest waits for a replica on " + strings.Join(others, " or ")
+		return "the guest is waiting for a replica on " + strings.Join(others, " or ")
 	case Syncing:
 		if to := f.knows(link.FactStream); to != nil {
-			return Reason{Text: "the replica on " + to.Host + " is being filled", Since: to.Since}.text(false)
+			return Reason{Text: "the replica on " + to.Host + " is synchronizing", Since: to.Since}.text(false)
 		}
-		return "the replica is being filled"
+		return "the replica is synchronizing"
 	case Switching:
 		return "the guest is about to move to " + a.Replica.Host
 	case Deciding:
-		return "Raft is asked who runs the guest"
+		return "the cluster is deciding which host runs the guest"
 	case Starting:
 		if a.Suspended.Stands() {
 			return "it is about to be resumed"

@@ -48,8 +48,8 @@ func (f *Facts) unreachedMemory() Reason {
 	hosts := f.Guest.Suspended.Keepers()
 	return Reason{
 		Code: NoMemory, Host: hosts[0], Since: f.Silent[hosts[0]],
-		Text: fmt.Sprintf("it is suspended, and no host with its memory answers (%s)", strings.Join(hosts, ", ")),
-		Remedy: fmt.Sprintf("bring one of them back: the guest then goes on by itself. `pollux guest discard-memory %s` gives the memory up",
+		Text: fmt.Sprintf("it is suspended, and no host with its saved memory is responding (%s)", strings.Join(hosts, ", ")),
+		Remedy: fmt.Sprintf("bring one of them back: the guest then continues automatically. `pollux guest discard-memory %s` discards the saved memory",
 			plain.Shell(f.Guest.Guest)),
 	}
 }
@@ -69,9 +69,9 @@ func (f *Facts) savedMemory() (all []string) {
 		case s.Has(host):
 			all = append(all, fmt.Sprintf("%s has read %d %% of it", host, percent(m)))
 		case !f.answers(host):
-			all = append(all, fmt.Sprintf("%s does not answer, and may not have saved its memory", host))
+			all = append(all, fmt.Sprintf("%s is not responding, and may not have saved its memory", host))
 		case m != nil && m.NoRoom:
-			all = append(all, fmt.Sprintf("%s has no room for its memory, and keeps it until there is: make room there", host))
+			all = append(all, fmt.Sprintf("%s has no disk space to save its memory, and keeps it in RAM meanwhile: free up disk space there", host))
 		default:
 			all = append(all, fmt.Sprintf("%s has saved %d %% of its memory", host, percent(m)))
 		}

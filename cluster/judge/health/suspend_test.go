@@ -23,13 +23,13 @@ func TestASuspendedGuest(t *testing.T) {
 		{both, nil, Suspended, "its memory is saved on a and b"},
 		{both, changes{silence("a", "b")}, Suspended, "its memory is saved on a and b"},
 		{onlyB, changes{works(onA, link.Memory{Bytes: 1, Of: 4})}, Suspending, "its memory is saved on b; a has saved 25 % of its memory"},
-		{onlyB, changes{works(onA, link.Memory{NoRoom: true})}, Suspending, "a has no room"},
-		{onlyB, changes{silence("a")}, Suspended, "a does not answer, and may not have saved its memory"},
-		{pact.Suspension{Writing: []pact.Party{onA}}, changes{silence("a")}, Suspending, "a does not answer"},
+		{onlyB, changes{works(onA, link.Memory{NoRoom: true})}, Suspending, "a has no disk space to save"},
+		{onlyB, changes{silence("a")}, Suspended, "a is not responding, and may not have saved its memory"},
+		{pact.Suspension{Writing: []pact.Party{onA}}, changes{silence("a")}, Suspending, "a is not responding"},
 		{pact.Suspension{Lost: []pact.LostImage{{Host: "a", Reason: "cut off"}}}, nil, Stopped, "its memory is lost: its next start is a boot; a: cut off"},
 		{both, changes{wanted, silence("a"), works(onB, link.Memory{Bytes: 1, Of: 2})}, Starting, "b has read 50 % of it"},
 		{both, changes{wanted, silence("a"), notes("b", "no bridge")}, Starting, "b: no bridge"},
-		{pact.Suspension{Hosts: []string{"a"}}, changes{wanted, silence("a")}, Down, "no host with its memory answers (a)"},
+		{pact.Suspension{Hosts: []string{"a"}}, changes{wanted, silence("a")}, Down, "no host with its saved memory is responding (a)"},
 	} {
 		c.s.Term = 5
 		f := facts(append(changes{assigned(stopped), assigned(unwanted), says("a"), says("b"), assigned(func(a *pact.Assignment) { a.Suspended = c.s })}, c.changes...)...)

@@ -57,38 +57,38 @@ func word(f link.Fact, on string) told {
 	also := func(format string, a ...any) told { return told{Reason: Reason{Text: fmt.Sprintf(format, a...)}} }
 	switch f.Kind {
 	case link.FactFault:
-		return cause(HostFault, "the log of "+on+" says more", "%s can't run the guest any more: %s", on, f.Text)
+		return cause(HostFault, "see the log of "+on, "%s can no longer run the guest: %s", on, f.Text)
 	case link.FactDoubt:
-		return cause(Undecided, "", "Raft is asked whether %s still runs the guest: %s", on, f.Text)
+		return cause(Undecided, "", "the cluster is deciding whether %s still runs the guest: %s", on, f.Text)
 	case link.FactPageLost:
 		return cause(PageLost, "replace the memory module; once the guest has been stopped and started it can be protected again",
-			"%s, which the guest has not touched since: it goes on, and can't be protected on %s", f.Text, on)
+			"%s, which the guest has not accessed since: it keeps running, but can't be protected on %s", f.Text, on)
 	case link.FactReplicaOff:
-		return at(f.Host, cause(ReplicaOff, "", "%s: the guest goes on without one until %v", f.Text, f.Until))
+		return at(f.Host, cause(ReplicaOff, "", "%s: the guest continues without one until %v", f.Text, f.Until))
 	case link.FactNoStream:
 		if f.Text == "" {
 			return told{} // it is about to be called
 		}
 		remedy := ""
 		if f.Cause == link.CauseUnreachable {
-			remedy = fmt.Sprintf("look at the replication link between %s and %s", on, f.Host)
+			remedy = fmt.Sprintf("check the replication link between %s and %s", on, f.Host)
 		}
-		return at(f.Host, cause(NoStream, remedy, "no stream to the replica on %s: %s", f.Host, f.Text))
+		return at(f.Host, cause(NoStream, remedy, "no checkpoint stream to the replica on %s: %s", f.Host, f.Text))
 	case link.FactLeaving:
 		if f.Text == "" {
-			return at(f.Host, cause(Undecided, "", "Raft is asked whether the guest may go on without its replica"))
+			return at(f.Host, cause(Undecided, "", "the cluster is deciding whether the guest may continue without its replica"))
 		}
-		return at(f.Host, cause(Undecided, "", "Raft is asked whether the guest may go on without its replica: %s", f.Text))
+		return at(f.Host, cause(Undecided, "", "the cluster is deciding whether the guest may continue without its replica: %s", f.Text))
 	case link.FactUnfit:
-		return cause(Unfit, "", "%s could not go on with the guest: %s", on, f.Text)
+		return cause(Unfit, "", "%s would be unable to run the guest: %s", on, f.Text)
 	case link.FactMedium:
-		return cause(NoMedium, "put the same image there", "%s has not got what is in the guest's drive: %s", on, f.Text)
+		return cause(NoMedium, "copy the same image there", "%s lacks the ISO image in the guest's drive: %s", on, f.Text)
 	case link.FactLag:
-		return cause(ReplicaLag, "check the storage of "+on+", or move the replica", "the replica on %s lags, and a takeover would wait for it: %s", on, f.Text)
+		return cause(ReplicaLag, "check the storage of "+on+", or move the replica", "the replica on %s is lagging, which would delay a failover: %s", on, f.Text)
 	case link.FactAsks:
-		return also("%s asks for the guest: %s", on, f.Text)
+		return also("%s is requesting a failover: %s", on, f.Text)
 	case link.FactCatchUp:
-		return also("the guest waits for the replica to catch up")
+		return also("the guest is waiting for the replica to catch up")
 	case link.FactStream:
 		return told{}
 	}
@@ -108,14 +108,14 @@ func beside(s *link.Status) (all []string) {
 	switch s.Kept {
 	case "":
 	case "panic":
-		all = append(all, "the guest's kernel has panicked, kept for a dump")
+		all = append(all, "the guest's kernel has panicked, paused for a dump")
 	case "watchdog":
-		all = append(all, "the guest's watchdog has expired, kept for a dump")
+		all = append(all, "the guest's watchdog has expired, paused for a dump")
 	default:
-		all = append(all, "the guest has crashed, kept for a dump")
+		all = append(all, "the guest has crashed, paused for a dump")
 	}
 	if s.Freeze != nil && !s.Freeze.Until.IsZero() {
-		all = append(all, "the guest's file systems are frozen for a copy, until "+link.At(s.Freeze.Until).String()+" at the latest")
+		all = append(all, "the guest's file systems are frozen for a backup or snapshot, until "+link.At(s.Freeze.Until).String()+" at the latest")
 	}
 	return all
 }

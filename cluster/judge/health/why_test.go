@@ -49,53 +49,53 @@ func TestWhy(t *testing.T) {
 		{"all is well", facts(tells("protected", joined)), Protected, "", "", ""},
 
 		// The way to protection, when nothing hinders.
-		{"no replica yet", facts(alone, tells("solo"), says("b")), Solo, "the guest waits for a replica on b", "", "waits for a replica on b"},
-		{"nobody has called it yet", facts(alone, tells("solo", calling), says("b", saying(onB, "stopped"))), Solo, "the replica on b is about to be filled", "", "about to be filled"},
-		{"it is being filled", facts(alone, tells("syncing", joined)), Syncing, "the replica on b is being filled" + sinceNine, "", "being filled" + sinceNine},
+		{"no replica yet", facts(alone, tells("solo"), says("b")), Solo, "the guest is waiting for a replica on b", "", "is waiting for a replica on b"},
+		{"nobody has called it yet", facts(alone, tells("solo", calling), says("b", saying(onB, "stopped"))), Solo, "the replica on b is about to synchronize", "", "about to synchronize"},
+		{"it is being filled", facts(alone, tells("syncing", joined)), Syncing, "the replica on b is synchronizing" + sinceNine, "", "is synchronizing" + sinceNine},
 		{"the guest moves", facts(tells("switching", joined)), Switching, "the guest is about to move to b", "", ""},
 		{"it starts", facts(assigned(stopped), says("a"), says("b")), Starting, "a is about to start it", "", "a is about to start it"},
 		{"it has one host", facts(alone, tells("solo"), assigned(func(a *pact.Assignment) { a.Spec.Hosts = []string{"a"} })), Solo, "it has no second host", "one-host ", ""},
 
 		// What hinders it.
-		{"the replica does not answer", facts(alone, tells("solo", refused)), Solo, "no stream to the replica on b: connection refused" + sinceNine, "no-stream b",
-			"since 2026-12-21 09:00:00" + zone + "; look at the replication link between a and b"},
-		{"its process is gone, and the call is over", facts(alone, tells("solo", refused), says("b")), Solo, "the guest waits for a replica on b", "", ""},
+		{"the replica does not answer", facts(alone, tells("solo", refused)), Solo, "no checkpoint stream to the replica on b: connection refused" + sinceNine, "no-stream b",
+			"since 2026-12-21 09:00:00" + zone + "; check the replication link between a and b"},
+		{"its process is gone, and the call is over", facts(alone, tells("solo", refused), says("b")), Solo, "the guest is waiting for a replica on b", "", ""},
 		{"its host has no kernel for it", facts(alone, tells("solo", refused), notes("b", "no kernel")), Solo, "b: no kernel", "no-copy b", ""},
 		{"and says since when", facts(alone, tells("solo", refused), func(f *Facts) { f.Hosts["b"] = Host{Note: "no kernel", NoteSince: nine} }), Solo, "b: no kernel" + sinceNine, "no-copy b", ""},
 		{"its host is silent", facts(alone, tells("solo", refused), silence("b"), func(f *Facts) { f.Silent = map[string]link.Moment{"b": nine} }), Solo,
-			"the daemon of b, which is to hold the guest's replica, does not answer" + sinceNine, "host-silent b", "start it on b"},
-		{"a failed call of an earlier term", facts(alone, tells("solo", refused), assigned(func(a *pact.Assignment) { a.Term++ }), says("b", saying(onB, "stopped"))), Solo, "the guest waits for a replica on b", "", ""},
+			"the daemon of b, which is to hold the guest's replica, is not responding" + sinceNine, "host-silent b", "start it on b"},
+		{"a failed call of an earlier term", facts(alone, tells("solo", refused), assigned(func(a *pact.Assignment) { a.Term++ }), says("b", saying(onB, "stopped"))), Solo, "the guest is waiting for a replica on b", "", ""},
 		{"the replica was too slow", facts(alone, tells("solo", link.Fact{Kind: link.FactReplicaOff, Host: "b", Text: "it was slow", Until: link.At(nine.Add(time.Minute))}, calling)), Solo,
-			"it was slow: the guest goes on without one until 2026-12-21 09:01:00" + zone + sinceNine, "replica-off b", ""},
+			"it was slow: the guest continues without one until 2026-12-21 09:01:00" + zone + sinceNine, "replica-off b", ""},
 		{"a page is damaged", facts(alone, tells("solo", refused, link.Fact{Kind: link.FactPageLost, Text: "page 7"})), Solo,
-			"page 7, which the guest has not touched since: it goes on, and can't be protected on a" + sinceNine + "; no stream to the replica on b: connection refused" + sinceNine,
+			"page 7, which the guest has not accessed since: it keeps running, but can't be protected on a" + sinceNine + "; no checkpoint stream to the replica on b: connection refused" + sinceNine,
 			"page-lost a,no-stream b", "replace the memory module"},
 		{"the copy could not go on", facts(alone, tells("syncing", joined), says("b", knowing(onB, "syncing", link.Fact{Kind: link.FactUnfit, Text: "no such CPU"}))), Syncing,
-			"b could not go on with the guest: no such CPU" + sinceNine, "unfit b", ""},
+			"b would be unable to run the guest: no such CPU" + sinceNine, "unfit b", ""},
 
 		// A decision is awaited.
 		{"the replica is lost", facts(tells("deciding", refused, link.Fact{Kind: link.FactLeaving, Host: "b"})), Deciding,
-			"no stream to the replica on b: connection refused" + sinceNine + "; Raft is asked whether the guest may go on without its replica" + sinceNine, "no-stream b,undecided b", ""},
+			"no checkpoint stream to the replica on b: connection refused" + sinceNine + "; the cluster is deciding whether the guest may continue without its replica" + sinceNine, "no-stream b,undecided b", ""},
 		{"the primary stood still", facts(tells("deciding", joined, link.Fact{Kind: link.FactDoubt, Text: "it stood still"})), Deciding,
-			"Raft is asked whether a still runs the guest: it stood still" + sinceNine, "undecided a", ""},
+			"the cluster is deciding whether a still runs the guest: it stood still" + sinceNine, "undecided a", ""},
 		{"the primary is lost", facts(silence("a"), says("b", knowing(onB, "deciding", link.Fact{Kind: link.FactAsks, Text: "silence"}))), Deciding,
-			"Raft is asked who runs the guest; b asks for the guest: silence" + sinceNine, "", ""},
+			"the cluster is deciding which host runs the guest; b is requesting a failover: silence" + sinceNine, "", ""},
 
 		// Who is to start it says why it does not; the others say only that it is not theirs to start.
 		{"it can't start", facts(assigned(stopped), notes("a", "no kernel\nno initrd"), notes("b", "the current disk is on a")), Starting, "a: no kernel; no initrd", "not-started a", "a: no kernel; no initrd"},
 
 		// Beside the reasons stands what people should know of the guest.
-		{"it is kept for a dump", facts(tells("protected", joined), func(f *Facts) { f.Hosts["a"].Processes[0].Status.Kept = "panic" }), Protected, "the guest's kernel has panicked, kept for a dump", "", ""},
+		{"it is kept for a dump", facts(tells("protected", joined), func(f *Facts) { f.Hosts["a"].Processes[0].Status.Kept = "panic" }), Protected, "the guest's kernel has panicked, paused for a dump", "", ""},
 		{"an order was refused", facts(tells("protected", link.Fact{Kind: link.FactNotice, Text: "switchover: no"})), Protected, "switchover: no" + sinceNine, "", ""},
 		{"a kind of a later version", facts(tells("protected", link.Fact{Kind: "new", Text: "something new"})), Protected, "something new" + sinceNine, "", ""},
-		{"it was stopped by force", facts(assigned(stopped), assigned(unwanted), func(f *Facts) { f.Hosts["a"] = Host{Forced: "it did not shut down", Note: "x"} }), Stopped, "it did not shut down", "", ""},
+		{"it was forced off on request", facts(assigned(stopped), assigned(unwanted), func(f *Facts) { f.Hosts["a"] = Host{Forced: "it did not shut down", Note: "x"} }), Stopped, "it did not shut down", "", ""},
 
 		{"kept, and nothing else to tell", facts(alone, func(f *Facts) {
 			s := f.Hosts["a"].Processes[0].Status
-			s.Mode, s.Detail, s.Facts, s.Kept = "solo", "the guest has crashed, kept for a dump", []link.Fact{}, "crash"
-		}), Solo, "the guest waits for a replica on b; the guest has crashed, kept for a dump", "", "(solo): the guest waits for a replica on b"},
+			s.Mode, s.Detail, s.Facts, s.Kept = "solo", "the guest has crashed, paused for a dump", []link.Fact{}, "crash"
+		}), Solo, "the guest is waiting for a replica on b; the guest has crashed, paused for a dump", "", "(solo): the guest is waiting for a replica on b"},
 		{"the loser still drains", facts(alone, tells("solo", calling), says("b", knowing(onB, "stopped", link.Fact{Kind: link.FactEnded, Text: "a runs the guest"}))), Solo,
-			"the replica on b is about to be filled", "", ""},
+			"the replica on b is about to synchronize", "", ""},
 
 		// A process of the version before tells no facts, but a sentence.
 		{"the version before", facts(alone, func(f *Facts) {

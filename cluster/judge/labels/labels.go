@@ -83,11 +83,11 @@ func (l Labels) With(c Change) (Labels, error) {
 	}
 	switch {
 	case len(next.Tags) > TagsMax:
-		return l, fmt.Errorf("the guest would have %d tags; at most %d are possible", len(next.Tags), TagsMax)
+		return l, fmt.Errorf("the guest would have %d tags; the limit is %d", len(next.Tags), TagsMax)
 	case len(next.Note) > NoteMax:
-		return l, fmt.Errorf("the note has %d bytes; at most %d are possible", len(next.Note), NoteMax)
+		return l, fmt.Errorf("the note has %d bytes; the limit is %d", len(next.Note), NoteMax)
 	case !utf8.ValidString(next.Note):
-		return l, errors.New("the note is not in UTF-8")
+		return l, errors.New("the note is not valid UTF-8")
 	}
 	return next, nil
 }

@@ -31,11 +31,11 @@ func TestWith(t *testing.T) {
 		{Change{Add: []string{""}}, "a tag is missing"},
 		{Change{Add: []string{"a,b"}}, "character 2 is ','"},
 		{Change{Add: []string{strings.Repeat("x", 33)}}, "at most 32"},
-		{Change{Add: many}, "17 tags; at most 16"},
+		{Change{Add: many}, "17 tags; the limit is 16"},
 		{Change{Add: many, Remove: []string{"db"}}, "t8 t9] ask Ada"},
 		{note("\ufeff one\r\ntwo\r\n"), "[db prod] one\ntwo"},
-		{note(strings.Repeat("ä", NoteMax/2+1)), "2002 bytes; at most 2000"},
-		{note("\xff"), "not in UTF-8"},
+		{note(strings.Repeat("ä", NoteMax/2+1)), "2002 bytes; the limit is 2000"},
+		{note("\xff"), "not valid UTF-8"},
 	} {
 		next, err := was.With(c.change)
 		got := fmt.Sprint(next.Tags, " ", next.Note)

@@ -119,21 +119,21 @@ func (f *Facts) judge(a pact.Assignment) Fate {
 	case runs && a.Primary.Host == f.Host && len(a.Spec.Hosts) == 1:
 		return Fate{Problem: fmt.Sprintf("%s is its only host: stop it, or give it another one (`pollux guest hosts %s %s,NEW`)", f.Host, plain.Shell(a.Guest), plain.Shell(f.Host))}
 	case runs && a.Primary.Host == f.Host && !mirrored:
-		return Fate{Problem: fmt.Sprintf("it runs on %s alone: `pollux guest protect %s` gives it a copy elsewhere, or says what is in the way", f.Host, plain.Shell(a.Guest))}
+		return Fate{Problem: fmt.Sprintf("it runs on %s without a replica: `pollux guest protect %s` creates one, or shows why it can't", f.Host, plain.Shell(a.Guest))}
 	case runs && a.Primary.Host == f.Host:
 		if why := f.Spoilt(a); why != "" {
-			return Fate{Problem: fmt.Sprintf("its copy on %s could not go on: %s", a.Replica.Host, why)}
+			return Fate{Problem: fmt.Sprintf("its replica on %s could not take over: %s", a.Replica.Host, why)}
 		}
 		if why := f.Closed(a.Replica.Host); why != "" {
 			return Fate{Problem: why}
 		}
-		return f.copied(a, a.Replica.Host, "goes to "+a.Replica.Host)
+		return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host)
 	case mirrored && a.Replica.Host == f.Host:
 		return f.copied(a, a.Primary.Host, "stays on "+a.Primary.Host)
 	case a.CurrentDisk.Host == f.Host && a.SecondDisk() != "" && f.Closed(a.SecondDisk()) == "" && f.Answers(a.SecondDisk()):
 		return Fate{Step: "is stopped, and can start on " + a.SecondDisk()}
 	case !runs && a.Desired == pact.DesiredRunning && a.CurrentDisk.Host == f.Host:
-		return Fate{Problem: fmt.Sprintf("it should run and does not, and its current disk is on %s: `pollux guest status %s` says what to do", f.Host, plain.Shell(a.Guest))}
+		return Fate{Problem: fmt.Sprintf("it is down, and its current disk is on %s: `pollux guest status %s` shows what to do", f.Host, plain.Shell(a.Guest))}
 	case !a.Runs() && a.CurrentDisk.Host == f.Host:
 		return Fate{Step: fmt.Sprintf("is stopped, and can start only once %s is back", f.Host)}
 	}
@@ -144,11 +144,11 @@ func (f *Facts) judge(a pact.Assignment) Fate {
 func (f *Facts) copied(a pact.Assignment, runsOn, step string) Fate {
 	for _, h := range a.Spec.Hosts {
 		if h != runsOn && h != f.Host && f.Bars(a, h) == "" {
-			return Fate{Step: fmt.Sprintf("%s, and gets its copy on %s", step, h), ReplicaMoves: true}
+			return Fate{Step: fmt.Sprintf("%s, and gets a replica on %s", step, h), ReplicaMoves: true}
 		}
 	}
 	if f.Pooled != nil && f.Pooled(a.Guest) {
-		return Fate{Step: step + ", and gets its copy on another host of the pool", ReplicaMoves: true}
+		return Fate{Step: step + ", and gets a replica on another host of the pool", ReplicaMoves: true}
 	}
-	return Fate{Step: fmt.Sprintf("%s, and is without protection while %s is off", step, f.Host), Alone: true}
+	return Fate{Step: fmt.Sprintf("%s, and is unprotected while %s is off", step, f.Host), Alone: true}
 }

@@ -19,25 +19,25 @@ func TestJudge(t *testing.T) {
 		step, problem string
 		alone         bool
 	}{
-		"it runs there":     {change: pacttest.Protected, host: "a", step: "goes to b, and is without protection while a is off", alone: true},
-		"its copy is there": {change: pacttest.Protected, host: "b", step: "stays on a, and is without protection while b is off", alone: true},
+		"it runs there":     {change: pacttest.Protected, host: "a", step: "goes to b, and is unprotected while a is off", alone: true},
+		"its copy is there": {change: pacttest.Protected, host: "b", step: "stays on a, and is unprotected while b is off", alone: true},
 		"there is a third host": {
-			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "a", step: "goes to b, and gets its copy on c",
+			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "a", step: "goes to b, and gets a replica on c",
 		},
 		"the third host is full": {
 			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "b", bars: map[string]string{"c": "no room"},
-			step: "stays on a, and is without protection while b is off", alone: true,
+			step: "stays on a, and is unprotected while b is off", alone: true,
 		},
-		"a takeover would fail":                {change: pacttest.Protected, host: "a", spoilt: "no room", problem: "its copy on b could not go on: no room"},
+		"a takeover would fail":                {change: pacttest.Protected, host: "a", spoilt: "no room", problem: "its replica on b could not take over: no room"},
 		"the other host is in maintenance too": {change: pacttest.Protected, host: "a", closed: map[string]string{"b": "b is in maintenance"}, problem: "b is in maintenance"},
-		"the other host gets no new copies":    {change: pacttest.Protected, host: "a", bars: map[string]string{"b": "b is kept out"}, step: "goes to b, and is without protection", alone: true},
-		"it runs there alone":                  {change: pacttest.Solo, host: "a", problem: "it runs on a alone"},
+		"the other host gets no new copies":    {change: pacttest.Protected, host: "a", bars: map[string]string{"b": "b is quarantined"}, step: "moves to b, and is unprotected", alone: true},
+		"it runs there alone":                  {change: pacttest.Solo, host: "a", problem: "it runs on a without a replica"},
 		"it has one host":                      {change: func(a *pact.Assignment) { pacttest.Solo(a); a.Spec.Hosts = []string{"a"} }, host: "a", problem: "a is its only host"},
 		"it runs elsewhere":                    {change: pacttest.Solo, host: "b"},
 		"it is no host of its":                 {change: pacttest.Protected, host: "c"},
 		"it is stopped":                        {change: func(a *pact.Assignment) { a.Desired = pact.DesiredStopped }, host: "a", step: "can start only once a is back"},
-		"it is down":                           {change: func(*pact.Assignment) {}, host: "a", problem: "it should run and does not"},
-		"its replica has ended":                {change: func(a *pact.Assignment) { pacttest.Protected(a); a.Gone = []pact.Party{pacttest.B1} }, host: "a", problem: "it runs on a alone"},
+		"it is down":                           {change: func(*pact.Assignment) {}, host: "a", problem: "it is down"},
+		"its replica has ended":                {change: func(a *pact.Assignment) { pacttest.Protected(a); a.Gone = []pact.Party{pacttest.B1} }, host: "a", problem: "it runs on a without a replica"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fates := Judge(Facts{

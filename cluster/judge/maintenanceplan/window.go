@@ -52,17 +52,17 @@ func WindowOf(d board.Document) *Window {
 func (w *Window) Check(now time.Time) error {
 	switch {
 	case w.From.IsZero() || w.Until.IsZero():
-		return errors.New("say when the maintenance begins and when it ends")
+		return errors.New("specify the start and end of the maintenance")
 	case now.Sub(w.From) > slack:
-		return fmt.Errorf("its beginning, %s, is past: it is %s", moment(w.From), moment(now))
+		return fmt.Errorf("its start, %s, is in the past: it is now %s", moment(w.From), moment(now))
 	case !w.Until.After(w.From), !w.Until.After(now):
-		return fmt.Errorf("its end, %s, has to be after its beginning, %s, and in the future", moment(w.Until), moment(w.From))
+		return fmt.Errorf("its end, %s, must be after its start, %s, and in the future", moment(w.Until), moment(w.From))
 	case w.From.Sub(now) > aheadMax:
-		return fmt.Errorf("its beginning, %s, is more than %d days ahead", moment(w.From), aheadMax/day)
+		return fmt.Errorf("its start, %s, is more than %d days ahead", moment(w.From), aheadMax/day)
 	case w.Until.Sub(w.From) > lengthMax:
 		return fmt.Errorf("%s is more than %d days; maintenance without an end may last longer", w.Span(), lengthMax/day)
 	case len(w.Note) > maintenance.NoteMax:
-		return fmt.Errorf("the note has %d bytes; at most %d are possible", len(w.Note), maintenance.NoteMax)
+		return fmt.Errorf("the note has %d bytes; the limit is %d", len(w.Note), maintenance.NoteMax)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (w *Window) Trouble(now time.Time) string {
 	case w.Problem != "":
 		return w.Problem
 	case w.Missed || now.Sub(w.From) > slack:
-		return "no member could begin it: the cluster was down, or had no majority"
+		return "no member could start it: the cluster was down, or had no quorum"
 	}
 	return ""
 }

@@ -42,20 +42,20 @@ func TestDecideAboutWindows(t *testing.T) {
 
 func TestCheckWindow(t *testing.T) {
 	for want, w := range map[string]Window{
-		"":                    {From: hour(2).Add(-time.Second), Until: hour(3)},
-		"say when":            {From: hour(3)},
-		"is past":             {From: hour(1), Until: hour(3)},
-		"after its beginning": {From: hour(3), Until: hour(3)},
-		"366 days ahead":      {From: hour(24 * 367), Until: hour(24 * 368)},
-		"more than 31 days":   {From: hour(3), Until: hour(24 * 32)},
-		"501 bytes":           {From: hour(3), Until: hour(4), Note: strings.Repeat("x", maintenance.NoteMax+1)},
+		"":                             {From: hour(2).Add(-time.Second), Until: hour(3)},
+		"specify the start and end of": {From: hour(3)},
+		"is in the past":               {From: hour(1), Until: hour(3)},
+		"after its start":              {From: hour(3), Until: hour(3)},
+		"366 days ahead":               {From: hour(24 * 367), Until: hour(24 * 368)},
+		"more than 31 days":            {From: hour(3), Until: hour(24 * 32)},
+		"501 bytes":                    {From: hour(3), Until: hour(4), Note: strings.Repeat("x", maintenance.NoteMax+1)},
 	} {
 		if err := w.Check(hour(2)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", w, err, want)
 		}
 	}
 	w := Window{From: hour(2), Until: hour(4)}
-	if w.Trouble(hour(2)) != "" || !strings.Contains(w.Trouble(hour(3)), "no majority") {
+	if w.Trouble(hour(2)) != "" || !strings.Contains(w.Trouble(hour(3)), "no quorum") {
 		t.Errorf("a window that nobody begins: %q, later %q", w.Trouble(hour(2)), w.Trouble(hour(3)))
 	}
 }

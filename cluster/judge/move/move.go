@@ -101,11 +101,11 @@ func Next(a pact.Assignment, m Move, f Facts) (step Step, why string) {
 	case !protects && (a.Mode != pact.Solo || !f.Taker.IsZero() && f.Full == ""):
 		return Finish, "" // there is no protection by the old host left to keep
 	case f.Full != "":
-		return GiveUp, fmt.Sprintf("%s has no room: %s", m.To, f.Full)
+		return GiveUp, fmt.Sprintf("%s lacks capacity: %s", m.To, f.Full)
 	case f.Stuck != "":
 		return GiveUp, f.Stuck
 	case f.Copy != nil && f.Copy.Broke >= breaksMax && f.Copy.Error != "":
-		return GiveUp, fmt.Sprintf("the copy has broken off %d times: %s", f.Copy.Broke, f.Copy.Error)
+		return GiveUp, fmt.Sprintf("the transfer was interrupted %d times: %s", f.Copy.Broke, f.Copy.Error)
 	case !protects, len(a.Gone) > 0, f.Taker.IsZero() && !f.Old:
 		return Wait, ""
 	case !f.Old && (f.Copy == nil || f.Copy.To != f.Taker):
@@ -136,19 +136,19 @@ type Status struct {
 
 // Text says it in a sentence without its guest.
 func (s Status) Text() string {
-	text := fmt.Sprintf("its replica moves from %s to %s: ", s.From, s.To)
+	text := fmt.Sprintf("its replica is moving from %s to %s: ", s.From, s.To)
 	switch c := s.Copy; {
 	case s.GivenUp != "":
-		return fmt.Sprintf("the move of its replica from %s to %s was given up: %s", s.From, s.To, s.GivenUp)
+		return fmt.Sprintf("the move of its replica from %s to %s was abandoned: %s", s.From, s.To, s.GivenUp)
 	case c != nil && c.Error != "":
-		return text + "the disks can't be copied, and it is tried again: " + c.Error
+		return text + "the disks can't be copied, retrying: " + c.Error
 	case c == nil || c.Of == 0:
-		return text + "it waits for " + s.To
+		return text + "waiting for " + s.To
 	case c.Ready:
-		return text + fmt.Sprintf("the disks are there, %d MiB sent; it ends once no backup or other task reads the old replica", c.Sent>>20)
+		return text + fmt.Sprintf("the disks are copied, %d MiB sent; it completes once no backup or other task reads the old replica", c.Sent>>20)
 	case c.Round > 1:
-		return text + fmt.Sprintf("what was written meanwhile is copied (round %d), %d MiB sent", c.Round, c.Sent>>20)
+		return text + fmt.Sprintf("copying changed blocks (pass %d), %d MiB sent", c.Round, c.Sent>>20)
 	default:
-		return text + fmt.Sprintf("%d %% of the disks are copied ahead, %d MiB sent", int(100*float64(c.Bytes)/float64(c.Of)), c.Sent>>20)
+		return text + fmt.Sprintf("%d %% of the disks are copied, %d MiB sent", int(100*float64(c.Bytes)/float64(c.Of)), c.Sent>>20)
 	}
 }

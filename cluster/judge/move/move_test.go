@@ -47,7 +47,7 @@ func TestNext(t *testing.T) {
 		"it was ready in another process":   {func(s *state) { s.Taker.Incarnation++ }, Copy, ""},
 		"the new host is away":              {func(s *state) { s.Taker = pact.Party{} }, Wait, ""},
 		"for too long":                      {func(s *state) { s.Taker, s.Stuck = pact.Party{}, "c is away" }, GiveUp, "c is away"},
-		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c has no room: full"},
+		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
 		"the copy breaks off":               {func(s *state) { *s.Copy = link.Ahead{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
 		"again and again":                   {func(s *state) { *s.Copy = link.Ahead{To: c1, Broke: breaksMax, Error: "bad sector"} }, GiveUp, "bad sector"},
 		"a process copies nothing ahead":    {func(s *state) { s.Old, s.Copy = true, nil }, Finish, ""},
@@ -97,12 +97,12 @@ func TestOf(t *testing.T) {
 
 func TestText(t *testing.T) {
 	for want, s := range map[string]Status{
-		"it waits for c": {},
-		"25 % of the disks are copied ahead, 3 M": {Copy: &link.Ahead{Round: 1, Bytes: 1 << 40, Of: 4 << 40, Sent: 3 << 20}},
-		"(round 2)":                      {Copy: &link.Ahead{Round: 2, Of: 1}},
-		"the disks are there":            {Copy: &link.Ahead{Round: 2, Of: 1, Ready: true}},
-		"tried again: refused":           {Copy: &link.Ahead{Error: "refused"}},
-		"from b to c was given up: full": {GivenUp: "full"},
+		"waiting for c":                     {},
+		"25 % of the disks are copied, 3 M": {Copy: &link.Ahead{Round: 1, Bytes: 1 << 40, Of: 4 << 40, Sent: 3 << 20}},
+		"(round 2)":                         {Copy: &link.Ahead{Round: 2, Of: 1}},
+		"the disks are copied":              {Copy: &link.Ahead{Round: 2, Of: 1, Ready: true}},
+		"tried again: refused":              {Copy: &link.Ahead{Error: "refused"}},
+		"from b to c was abandoned: full":   {GivenUp: "full"},
 	} {
 		if s.From, s.To = "b", "c"; !strings.Contains(s.Text(), want) {
 			t.Errorf("%q lacks %q", s.Text(), want)

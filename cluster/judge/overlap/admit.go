@@ -36,7 +36,7 @@ func (r Running) String() string {
 func (r Running) name() string { return cmp.Or(r.Job.Kind, string(r.Operation)) }
 
 func (r Running) refusal() error {
-	what := fmt.Sprintf("a %s of %s is under way on %s", r.name(), r.Guest, r.Host)
+	what := fmt.Sprintf("a %s of %s is in progress on %s", r.name(), r.Guest, r.Host)
 	cancel := fmt.Sprintf("`pollux backup stop %s`", plain.Shell(r.Guest))
 	switch {
 	case r.Job.Final:

@@ -59,7 +59,7 @@ func TestAdmit(t *testing.T) {
 		"a clone is cancelled by its own name": {Facts{GuestRuns: true, Status: copying, Jobs: job(hostinfo.JobClone, "new", "")}, Backup, "`pollux guest cancel new`"},
 		"a clone has finished reading":         {Facts{GuestRuns: true, Jobs: job(hostinfo.JobClone, "new", hostinfo.StepWriteDisks)}, Backup, "[] <nil>"},
 		"a restore under another name":         {Facts{Jobs: job(hostinfo.JobRestore, "new", "")}, Start, "[] <nil>"},
-		"a restore after the primary was lost": {Facts{GuestRuns: true, Jobs: job(hostinfo.JobRestore, "g", "")}, Start, "a restore of g is under way on b"},
+		"a restore after the primary was lost": {Facts{GuestRuns: true, Jobs: job(hostinfo.JobRestore, "g", "")}, Start, "a restore of g is in progress on b"},
 		"a manual backup":                      {Facts{Jobs: job(hostinfo.JobBackup, "g", "")}, Start, "wait for the backup on b] <nil>"},
 		"a planned backup":                     {Facts{Planned: true, Jobs: job(hostinfo.JobBackup, "g", "")}, Start, "aborts the backup on b] <nil>"},
 		"an export":                            {Facts{GuestRuns: true, Status: link.Status{Operations: link.Operations{Export: &link.Export{}}}}, Drill, "are being exported on b"},

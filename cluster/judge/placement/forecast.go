@@ -243,13 +243,13 @@ func (l *ledger) broken() (all []Breach) {
 		here, _ := l.beside(e, e.primary)
 		switch {
 		case e.excludes(e.primary):
-			all = append(all, Breach{e.Name, "it runs on " + l.hosts[e.primary].Name + ", which is outside its rule"})
+			all = append(all, Breach{e.Name, "it runs on " + l.hosts[e.primary].Name + ", which its rule excludes"})
 		case mirrored && e.excludes(e.replica):
-			all = append(all, Breach{e.Name, "its copy is on " + l.hosts[e.replica].Name + ", which is outside its rule"})
+			all = append(all, Breach{e.Name, "its replica is on " + l.hosts[e.replica].Name + ", which its rule excludes"})
 		case here > 0:
 			all = append(all, Breach{e.Name, l.together(e)})
 		case mirrored && l.oneRoom(e, e.replica):
-			all = append(all, Breach{e.Name, "its hosts " + l.hosts[e.primary].Name + " and " + l.hosts[e.replica].Name + " are not known to be in two rooms"})
+			all = append(all, Breach{e.Name, "its hosts " + l.hosts[e.primary].Name + " and " + l.hosts[e.replica].Name + " are not known to be in two server rooms"})
 		}
 	}
 	return all

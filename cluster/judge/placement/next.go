@@ -35,7 +35,7 @@ func Next(p *Pool) (s Step, due bool) {
 	if lacking != None && !p.Replacing {
 		for i := range l.guests {
 			if e := &l.guests[i]; e.Pooled && e.Coming != None && e.State == Protected {
-				return l.step(e, CallOff, e.Coming, e.Replica, "guest "+l.guests[lacking].Name+" lacks a copy"), true
+				return l.step(e, CallOff, e.Coming, e.Replica, "guest "+l.guests[lacking].Name+" has no replica"), true
 			}
 		}
 	}
@@ -93,20 +93,20 @@ func (l *ledger) lacking() (guest int, passing bool) {
 func (l *ledger) whyFill(e *entry, before int) string {
 	switch {
 	case before != None && e.Barred.Has(before):
-		return l.hosts[before].Name + " can't hold its copy"
+		return l.hosts[before].Name + " can't hold its replica"
 	case before != None && e.excludes(before):
-		return l.hosts[before].Name + " is outside its rule"
+		return l.hosts[before].Name + " is excluded by its rule"
 	case before != None:
-		return l.hosts[before].Name + " has too little memory for its copy"
+		return l.hosts[before].Name + " has too little memory for its replica"
 	}
 	for _, h := range e.Hosts {
 		if a := &l.hosts[h]; h != e.primary && !a.Answers {
-			return "it has no copy, and " + a.Name + " is lost"
+			return "it has no replica, and " + a.Name + " is lost"
 		} else if h != e.primary && a.Shut != "" {
-			return "it has no copy, and " + a.Shut
+			return "it has no replica, and " + a.Shut
 		}
 	}
-	return "it has no copy"
+	return "it has no replica"
 }
 
 // settled says that a guest is one of the pool whose two hosts answer, and that nothing is under way about it.
@@ -118,7 +118,7 @@ func (l *ledger) settled(e *entry) bool {
 func (l *ledger) trim() (Step, bool) {
 	for i := range l.guests {
 		if e := &l.guests[i]; len(e.Hosts) > 2 && l.settled(e) {
-			return l.step(e, Trim, None, e.replica, "a guest of the pool lists only the hosts that have its copies"), true
+			return l.step(e, Trim, None, e.replica, "a guest of the pool lists only its primary and replica hosts"), true
 		}
 	}
 	return Step{}, false
@@ -137,7 +137,7 @@ func (l *ledger) switchByRule() (Step, bool) {
 			continue
 		}
 		if e.excludes(e.primary) {
-			return l.step(e, Switch, e.primary, e.replica, l.hosts[e.primary].Name+" is outside its rule"), true
+			return l.step(e, Switch, e.primary, e.replica, l.hosts[e.primary].Name+" is excluded by its rule"), true
 		}
 		here, _ := l.beside(e, e.primary)
 		if there, _ := l.beside(e, e.replica); there < here {
@@ -172,15 +172,15 @@ func (l *ledger) moveByRule(stirred bool) (Step, bool) {
 		case at.Leave:
 			to, why = l.best(e, well), at.Shut
 		case e.excludes(e.replica):
-			to, why = l.best(e, well), at.Name+" is outside its rule"
+			to, why = l.best(e, well), at.Name+" is excluded by its rule"
 		case stirred || e.Rests:
 		case pinned != None:
 			to, why = pinned, "its backup plan is pinned to "+l.hosts[pinned].Name
 		case e.Pinned.Has(e.replica) && !l.oneRoom(e, e.replica):
 		case at.over() && !e.Pinned.Has(e.replica):
-			to, why = l.best(e, well), "the guests of "+at.Name+" may take more memory than it has"
+			to, why = l.best(e, well), "the memory of "+at.Name+" is overcommitted"
 		case l.oneRoom(e, e.replica):
-			to, why = l.best(e, func(h int) bool { return well(h) && !l.oneRoom(e, h) }), "its copies are not in two rooms"
+			to, why = l.best(e, func(h int) bool { return well(h) && !l.oneRoom(e, h) }), "its primary and replica are not in two server rooms"
 		case here > 0:
 			if there, _ := l.beside(e, e.replica); there >= here { // else a switchover will do
 				to, why = l.best(e, func(h int) bool { run, _ := l.beside(e, h); return well(h) && !l.oneRoom(e, h) && run < here }), l.together(e)
@@ -266,7 +266,7 @@ func (l *ledger) evenMemory() (Step, bool) {
 			before = l.shortfall()
 		}
 		if l.moved(i, to).shortfall() <= before {
-			return l.step(e, Move, from, to, at.Name+" has more than twice as much of its memory taken as "+l.hosts[to].Name), true
+			return l.step(e, Move, from, to, at.Name+" has more than twice the memory utilization of "+l.hosts[to].Name), true
 		}
 		if tried++; tried == movesTried {
 			break

@@ -37,45 +37,45 @@ func TestNext(t *testing.T) {
 		want   string
 	}{
 		"at rest":        {"ab8 bc8 ca8", func(*Pool, []*Rule) {}, ""},
-		"a host is lost": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1) }, "g0 gets a copy on c: it has no copy, and b is lost"},
+		"a host is lost": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1) }, "g0 gets a replica on c: it has no replica, and b is lost"},
 		"it may be back": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Hosts[1].Awaited = true }, ""},
 		"old disks are preferred": {"ab8 cd8", func(p *Pool, _ []*Rule) {
 			lose(p, 0, 1)
 			p.Hosts[2].Memory *= 2
 			p.Guests[0].Disk, p.Guests[0].Has = gib, []Copy{{3, gib / 2}}
-		}, "g0 gets a copy on d: it has no copy, and b is lost"},
-		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Poor = Set{2: true} }, "g0 gets a copy on d: it has no copy, and b is lost"},
+		}, "g0 gets a replica on d: it has no replica, and b is lost"},
+		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Poor = Set{2: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"protection goes before rooms and distance": {"ab8 cd8", func(p *Pool, r []*Rule) {
 			lose(p, 0, 1)
 			r[0].Rooms, r[0].Apart = 2, []string{"g1"}
-		}, "g0 gets a copy on c: it has no copy, and b is lost"},
+		}, "g0 gets a replica on c: it has no replica, and b is lost"},
 		"and not before labels":                {"ab8", func(p *Pool, r []*Rule) { lose(p, 0, 1); r[0].Labels = []string{"gold"} }, ""},
 		"apart from a fixed guest":             {"ab8 ac8", func(_ *Pool, r []*Rule) { r[0].Apart, r[1] = []string{"g1"}, nil }, "g0 is switched over from a to b: it runs on a with g1"},
 		"a large guest is no measure":          {"ab30 cd1", func(*Pool, []*Rule) {}, ""},
 		"roles":                                {"ab1 ab1 ab1", func(*Pool, []*Rule) {}, "g0 is switched over from a to b: a runs more than b"},
 		"what an operator has just done stays": {"ab1 ab1", func(p *Pool, _ []*Rule) { p.Guests[0].Rests, p.Guests[1].Stays = true, true }, ""},
-		"a new host is used":                   {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Guests[3].Stays = true }, "g0 has its copy moved from b to d: b has more than twice as much of its memory taken as d"},
+		"a new host is used":                   {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Guests[3].Stays = true }, "g0 has its replica moved from b to d: b has more than twice the memory utilization of d"},
 		"but not at once":                      {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Stirred = true }, ""},
 		"maintenance does not wait": {"ab8", func(p *Pool, _ []*Rule) {
 			p.Stirred, p.Hosts[1].Shut, p.Hosts[1].Leave = true, "b is in maintenance", true
-		}, "g0 has its copy moved from b to c: b is in maintenance"},
+		}, "g0 has its replica moved from b to c: b is in maintenance"},
 		"but for a replacement": {"ab8", func(p *Pool, _ []*Rule) {
 			p.Replacing, p.Hosts[1].Shut, p.Hosts[1].Leave = true, "b is in maintenance", true
 		}, ""},
-		"a replica returns to the backup host": {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned = Set{3: true} }, "g0 has its copy moved from b to d: its backup plan is pinned to d"},
+		"a replica returns to the backup host": {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned = Set{3: true} }, "g0 has its replica moved from b to d: its backup plan is pinned to d"},
 		"not during its maintenance":           {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned, p.Hosts[3].Shut = Set{3: true}, "d is in maintenance" }, ""},
 		"not into the primary's room": {"ab8", func(p *Pool, r []*Rule) {
 			p.Guests[0].Pinned, r[0].Rooms = Set{3: true}, 2
 			p.Hosts[0].Room, p.Hosts[1].Room, p.Hosts[3].Room = "north", "south", "north"
 		}, ""},
-		"a new replica prefers the backup host": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Pinned = Set{3: true} }, "g0 gets a copy on d: it has no copy, and b is lost"},
+		"a new replica prefers the backup host": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Pinned = Set{3: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"balancing leaves a replica on the backup host": {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) {
 			p.Guests[0].Pinned, p.Guests[2].Rests, p.Guests[3].Stays = Set{1: true}, true, true
-		}, "g3 has its copy moved from b to d: b has more than twice as much of its memory taken as d"},
+		}, "g3 has its replica moved from b to d: b has more than twice the memory utilization of d"},
 		"a stopped guest keeps its hosts, as a restore needs": {"ab8", func(p *Pool, _ []*Rule) {
 			p.Guests[0].State, p.Guests[0].Pinned, p.Hosts[1].Shut, p.Hosts[1].Leave = Stopped, Set{3: true}, "b is in maintenance", true
 		}, ""},
-		"a move is called off": {"ab8 cd8", func(p *Pool, _ []*Rule) { p.Guests[0].Coming, p.Guests[1].State = 2, Spoilt }, "g0 keeps its copy on b: guest g1 lacks a copy"},
+		"a move is called off": {"ab8 cd8", func(p *Pool, _ []*Rule) { p.Guests[0].Coming, p.Guests[1].State = 2, Spoilt }, "g0 keeps its replica on b: guest g1 has no replica"},
 	} {
 		p, rules := sketch([]int64{40, 40, 40, 40}, strings.Fields(c.guests)...)
 		c.change(p, rules)
@@ -92,20 +92,20 @@ func TestNext(t *testing.T) {
 
 func TestSentences(t *testing.T) {
 	for want, change := range map[string]func(*Pool, []*Rule){
-		"After the loss of any one host there is room for a new copy of each of its guests.":              func(*Pool, []*Rule) {},
-		"If a is lost, 2 guests stay without a copy: placement only advises until `pollux placement on`.": func(p *Pool, _ []*Rule) { p.On = false },
-		"If a is lost, guest g1 stays without a copy: one more host with 32 GiB for guests or 6 GiB more in each host would be enough.": func(p *Pool, _ []*Rule) {
+		"After the loss of any one host there is capacity for a new replica of each of its guests.":          func(*Pool, []*Rule) {},
+		"If a is lost, 2 guests stay without a replica: placement only advises until `pollux placement on`.": func(p *Pool, _ []*Rule) { p.On = false },
+		"If a is lost, guest g1 stays without a replica: one more host with 32 GiB for guests or 6 GiB more in each host would be enough.": func(p *Pool, _ []*Rule) {
 			p.Hosts[2].Memory = 10 * gib
 		},
-		"If a is lost, 2 guests stay without a copy: that is without c; one more host with 32 GiB for guests would be enough.": func(p *Pool, _ []*Rule) { p.Hosts[2].Shut = "maintenance" },
-		"If a is lost, guest g0 stays without a copy: more hosts or memory alone would not help guest g0: away or kept out (a); outside its rule (c).": func(_ *Pool, r []*Rule) {
+		"If a is lost, 2 guests stay without a replica: not counting c; one more host with 32 GiB for guests would be enough.": func(p *Pool, _ []*Rule) { p.Hosts[2].Shut = "maintenance" },
+		"If a is lost, guest g0 stays without a replica: more hosts or memory alone would not help guest g0: unreachable or quarantined (a); excluded by its rule (c).": func(_ *Pool, r []*Rule) {
 			r[0].Hosts = []string{"a", "b"}
 		},
-		"If a is lost, guest g0 stays without a copy: a fixed list has no other host; `pollux guest placement NAME pool` lets a guest use all.": func(_ *Pool, r []*Rule) { r[0] = nil },
-		"If a is lost, the guests of c may take more memory than there is: 4 GiB more in each host would be enough.": func(p *Pool, r []*Rule) {
+		"If a is lost, guest g0 stays without a replica: a fixed list has no other host; `pollux guest placement NAME pool` lets a guest use all.": func(_ *Pool, r []*Rule) { r[0] = nil },
+		"If a is lost, the memory of c is overcommitted: 4 GiB more in each host would be enough.": func(p *Pool, r []*Rule) {
 			p.Guests[0].Hosts, p.Guests[1].Hosts, p.Hosts[2].Memory, r[0], r[1] = []int{0, 1, 2}, []int{0, 1, 2}, 12*gib, nil, nil
 		},
-		"If b is lost, 2 guests stay without a copy: the others have no majority without it.": func(p *Pool, _ []*Rule) { p.Hosts[1].Decisive = true },
+		"If b is lost, 2 guests stay without a replica: the others have no quorum without it.": func(p *Pool, _ []*Rule) { p.Hosts[1].Decisive = true },
 	} {
 		p, rules := sketch([]int64{32, 32, 32}, "ab8", "ba8")
 		change(p, rules)
@@ -132,7 +132,7 @@ func TestPlan(t *testing.T) {
 	for _, s := range plan.Steps {
 		got = append(got, s.Guest+" "+s.Text())
 	}
-	if want := []string{"g0 gets a copy on c", "g1 gets a copy on c", "g0 is switched over from a to c"}; !reflect.DeepEqual(got, want) || plan.More || len(plan.Waits) != 2 {
+	if want := []string{"g0 gets a replica on c", "g1 gets a replica on c", "g0 is switched over from a to c"}; !reflect.DeepEqual(got, want) || plan.More || len(plan.Waits) != 2 {
 		t.Errorf("%+v", plan)
 	}
 	if Foresee(p); !reflect.DeepEqual(p, made()) {
@@ -171,14 +171,14 @@ func TestInstead(t *testing.T) {
 
 func TestRuleCheck(t *testing.T) {
 	for want, r := range map[string]Rule{
-		"":               {Hosts: []string{"a", "b"}, Labels: []string{"ssd_1"}, Apart: []string{"other"}, Rooms: 2},
-		"one host":       {Hosts: []string{"a"}},
-		"a twice":        {Hosts: []string{"a", "a"}},
-		"at most 16":     {Labels: make([]string, LabelsMax+1)},
-		"label or room":  {Labels: []string{"North Wing"}},
-		"from itself":    {Apart: []string{"g"}},
-		"a guest's name": {Apart: []string{""}},
-		"not in -1":      {Rooms: -1},
+		"":                {Hosts: []string{"a", "b"}, Labels: []string{"ssd_1"}, Apart: []string{"other"}, Rooms: 2},
+		"one host":        {Hosts: []string{"a"}},
+		"a twice":         {Hosts: []string{"a", "a"}},
+		"the limit is 16": {Labels: make([]string, LabelsMax+1)},
+		"label or room":   {Labels: []string{"North Wing"}},
+		"from itself":     {Apart: []string{"g"}},
+		"a guest's name":  {Apart: []string{""}},
+		"not -1":          {Rooms: -1},
 	} {
 		if err := r.Check("g"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", r, err, want)

@@ -83,13 +83,13 @@ func (l *ledger) waitsFor(p *Pool) (all []string) {
 		}
 	}
 	if len(awaited) > 0 {
-		all = append(all, "the patience with "+some(awaited)+" is not over, and whoever comes back has most of its disks")
+		all = append(all, "still waiting for "+some(awaited)+", because a host that returns needs only a short resync")
 	}
 	if p.Replacing {
 		all = append(all, "a host is being replaced")
 	}
 	if g, _ := l.lacking(); g != None {
-		all = append(all, "no replica moves while guest "+l.guests[g].Name+" lacks a copy")
+		all = append(all, "no replica moves while guest "+l.guests[g].Name+" has none")
 	}
 	for i := range l.guests {
 		if e := &l.guests[i]; e.Coming != None {
@@ -117,7 +117,7 @@ func Choose(p *Pool, guest int) (first, second int, err error) {
 		e.primary = l.best(e, nil)
 	}
 	if e.primary == None {
-		return None, None, fmt.Errorf("no host can have it: %s", l.hindrances(e))
+		return None, None, fmt.Errorf("no host is eligible: %s", l.hindrances(e))
 	}
 	if first, second = e.primary, l.best(e, nil); second == None {
 		return None, None, fmt.Errorf("it needs two hosts, and only %s is left: %s", l.hosts[first].Name, l.hindrances(e))
@@ -140,7 +140,7 @@ func (l *ledger) hindrances(e *entry) string {
 	}
 	var all []string
 	for why, words := range [...]string{
-		closed: "away or kept out", outside: "outside its rule", barred: "without something that it needs", noMemory: "too little memory left", noDisk: "too little room for disks",
+		closed: "unreachable or quarantined", outside: "excluded by its rule", barred: "missing a required resource", noMemory: "not enough memory", noDisk: "not enough disk space",
 	} {
 		if words != "" && len(hosts[why]) > 0 {
 			all = append(all, words+" ("+some(hosts[why])+")")

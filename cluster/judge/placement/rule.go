@@ -34,7 +34,7 @@ func (r *Rule) Check(guest string) error {
 	var errs []error
 	list := func(what string, all []string, most int, check func(string) error) {
 		if len(all) > most {
-			errs = append(errs, fmt.Errorf("the rule has %d %s; at most %d are possible", len(all), what, most))
+			errs = append(errs, fmt.Errorf("the rule has %d %s; the limit is %d", len(all), what, most))
 			return
 		}
 		for i, name := range all {
@@ -47,15 +47,15 @@ func (r *Rule) Check(guest string) error {
 	}
 	list("hosts", r.Hosts, RuleHostsMax, names.Machine)
 	list("labels", r.Labels, LabelsMax, names.Label)
-	list("guests to be apart from", r.Apart, ApartMax, names.Guest)
+	list("anti-affinity guests", r.Apart, ApartMax, names.Guest)
 	if len(r.Hosts) == 1 {
-		errs = append(errs, errors.New("the rule has one host, and a guest of the pool has two: name another one, or give the guest fixed hosts"))
+		errs = append(errs, errors.New("the rule has one host, but a guest of the pool needs two: add another, or give the guest fixed hosts"))
 	}
 	if slices.Contains(r.Apart, guest) {
 		errs = append(errs, errors.New("a guest can't be apart from itself"))
 	}
 	if r.Rooms < 0 || r.Rooms > 2 {
-		errs = append(errs, fmt.Errorf("a guest has two copies, so it is in 1 or 2 rooms, not in %d", r.Rooms))
+		errs = append(errs, fmt.Errorf("a guest has two hosts, so it spans 1 or 2 server rooms, not %d", r.Rooms))
 	}
 	return errors.Join(errs...)
 }
@@ -73,7 +73,7 @@ func (r *Rule) String() string {
 		parts = append(parts, "apart from "+strings.Join(r.Apart, " and "))
 	}
 	if r.Rooms == 2 {
-		parts = append(parts, "in two rooms")
+		parts = append(parts, "in two server rooms")
 	}
 	return strings.Join(parts, "; ")
 }

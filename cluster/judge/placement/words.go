@@ -17,17 +17,17 @@ func (f *Forecast) word(on, would bool) {
 	})
 	switch {
 	case len(worst.Bare) > 0:
-		f.Finding = fmt.Sprintf("if %s is lost, %s without a copy", worst.Host, stay(worst.Bare))
+		f.Finding = fmt.Sprintf("if %s is lost, %s without a replica", worst.Host, stay(worst.Bare))
 	case len(worst.Overfull) > 0:
-		f.Finding = fmt.Sprintf("if %s is lost, the guests of %s may take more memory than there is", worst.Host, some(worst.Overfull))
+		f.Finding = fmt.Sprintf("if %s is lost, the memory of %s is overcommitted", worst.Host, some(worst.Overfull))
 	case len(worst.Fixed) > 0:
-		f.Finding = fmt.Sprintf("if %s is lost, %s without a copy", worst.Host, stay(worst.Fixed))
+		f.Finding = fmt.Sprintf("if %s is lost, %s without a replica", worst.Host, stay(worst.Fixed))
 		f.Remedy = "a fixed list has no other host; `pollux guest placement NAME pool` lets a guest use all"
 		if len(f.Hosts) <= 2 {
 			f.Remedy = "there is no third host"
 		}
 	default:
-		f.Finding = "after the loss of any one host there is room for a new copy of each of its guests"
+		f.Finding = "after the loss of any one host there is capacity for a new replica of each of its guests"
 	}
 	var remedies []string
 	if !on && len(worst.Bare) > 0 {
@@ -40,12 +40,12 @@ func (f *Forecast) word(on, would bool) {
 		}
 	}
 	if !would && len(out) > 0 {
-		remedies = append(remedies, "that is without "+some(out))
+		remedies = append(remedies, "not counting "+some(out))
 	}
 	switch {
 	case f.Enough:
 	case on && worst.NoMajority:
-		remedies = append(remedies, "the others have no majority without it")
+		remedies = append(remedies, "the others have no quorum without it")
 	case would:
 	case f.Buy != nil:
 		remedies = append(remedies, f.Buy.String()+" would be enough")
@@ -73,7 +73,7 @@ func stay(guests []string) string {
 func (l Loss) Text() string {
 	var all []string
 	if len(l.Bare) > 0 {
-		all = append(all, fmt.Sprintf("no copy for %s (%s)", some(l.Bare), size(l.MissingBytes)))
+		all = append(all, fmt.Sprintf("no replica for %s (%s)", some(l.Bare), size(l.MissingBytes)))
 	}
 	if len(l.Fixed) > 0 {
 		all = append(all, "no other fixed host for "+some(l.Fixed))
@@ -83,11 +83,11 @@ func (l Loss) Text() string {
 	}
 	switch {
 	case l.Away:
-		return "it does not answer"
+		return "it is not responding"
 	case l.NoMajority:
-		all = append(all, "no majority")
+		all = append(all, "no quorum")
 	case len(all) == 0:
-		return "room for all"
+		return "enough capacity"
 	}
 	return strings.Join(all, "; ")
 }
@@ -110,15 +110,15 @@ func (p *Purchase) String() string {
 func (s Step) Text() string {
 	switch s.Do {
 	case Fill:
-		return "gets a copy on " + s.To
+		return "gets a replica on " + s.To
 	case Trim:
 		return "keeps only its two hosts"
 	case Switch:
 		return "is switched over from " + s.From + " to " + s.To
 	case Move:
-		return "has its copy moved from " + s.From + " to " + s.To
+		return "has its replica moved from " + s.From + " to " + s.To
 	case CallOff:
-		return "keeps its copy on " + s.To
+		return "keeps its replica on " + s.To
 	}
 	return string(s.Do) + " " + s.To // a later version's
 }

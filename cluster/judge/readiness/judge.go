@@ -201,11 +201,11 @@ func (f *Facts) meanwhile(m Member, on []*GuestFacts, are, is string) string {
 	case others == 0:
 		return fmt.Sprintf(" Until it is back they %s.", are)
 	case len(lack) == 0:
-		return fmt.Sprintf(" Until they have a copy on another host they %s.", are)
+		return fmt.Sprintf(" Until they have a replica on another host they %s.", are)
 	case len(lack) == 1:
 		are = is
 	}
-	return fmt.Sprintf(" Until it is back %s %s, and the others until they have a copy on another host.", lower(count(len(lack), lack[0])), are)
+	return fmt.Sprintf(" Until it is back %s %s, and the others until they have a replica on another host.", lower(count(len(lack), lack[0])), are)
 }
 
 func (f *Facts) weaknesses() map[string][]health.Reason {
@@ -222,12 +222,12 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 	o := Guest{Name: g.Guest.Guest, State: g.Health.State, Ready: g.Health.State == health.Protected, Reasons: g.Health.Against}
 	if g.Filling != nil && g.Health.State == health.Syncing {
 		percent := g.Filling.percent()
-		text := fmt.Sprintf("the replica is being filled: %.0f %% are there", percent)
+		text := fmt.Sprintf("the replica is synchronizing: %.0f %% done", percent)
 		o.Percent = &percent
 		if left, known := g.Filling.left(); known {
 			seconds := left.Seconds()
 			o.SecondsLeft = &seconds
-			text += fmt.Sprintf(", %v are left", left)
+			text += fmt.Sprintf(", %v remaining", left)
 		}
 		o.Reasons = append([]health.Reason{{Code: ReplicaFills, Text: text}}, o.Reasons...)
 	}
@@ -241,7 +241,7 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 	case g.Health.State == health.Starting, g.Guest.Primary.Host == "":
 		o.Sentence = "It has not started yet."
 	case IsAlone(&g.Guest):
-		o.Sentence = fmt.Sprintf("It has no other host than %s.", strings.Join(g.Guest.Spec.Hosts, ""))
+		o.Sentence = fmt.Sprintf("Its only host is %s.", strings.Join(g.Guest.Spec.Hosts, ""))
 	default:
 		o.Sentence = fmt.Sprintf("It would not survive the loss of %s.", g.Guest.Primary.Host)
 	}
@@ -299,19 +299,19 @@ func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 	case len(l.Guests) > 0:
 		l.Sentence = fmt.Sprintf("%s would not survive the loss of %s.", count(len(l.Guests), l.Guests[0]), m.Name)
 	case !l.Harmless:
-		l.Sentence = fmt.Sprintf("Without %s nothing can be decided: guests go on, and no takeover is possible.", m.Name)
+		l.Sentence = fmt.Sprintf("Without %s there is no quorum: guests keep running, but can't fail over.", m.Name)
 	case !m.Answers && f.misses(m):
-		l.Sentence = fmt.Sprintf("%s does not answer. Until it is back, guests are without protection.", m.Name)
+		l.Sentence = fmt.Sprintf("%s is not responding. Until it is back, guests are unprotected.", m.Name)
 	case !m.Answers:
-		l.Sentence = fmt.Sprintf("%s does not answer. No guest that runs needs it.", m.Name)
+		l.Sentence = fmt.Sprintf("%s is not responding. No running guest needs it.", m.Name)
 	case len(wait) > 0:
-		l.Sentence = fmt.Sprintf("All guests that run survive the loss of %s. %s can't start without it.", m.Name, count(len(wait), wait[0]))
+		l.Sentence = fmt.Sprintf("All running guests survive the loss of %s. %s can't start without it.", m.Name, count(len(wait), wait[0]))
 	case !f.anyRuns():
 		l.Sentence = fmt.Sprintf("No guest needs %s.", m.Name)
 	default:
 		l.Sentence = fmt.Sprintf("All guests survive the loss of %s.", m.Name)
 	}
-	const another = "would not survive another one"
+	const another = "would not survive another failure"
 	switch {
 	case !l.Harmless || !m.Answers:
 	case !f.spare(m.Name) && f.anyRuns():
@@ -338,8 +338,8 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 		switch {
 		case g.waits():
 			h.Reasons = append(h.Reasons, health.Reason{
-				Code: GuestStays, Host: m.Name, Text: fmt.Sprintf("guest %s should run and does not, and its newest disks are there", a.Guest),
-				Remedy: fmt.Sprintf("`pollux guest show %s` says what is in its way", plain.Shell(a.Guest)),
+				Code: GuestStays, Host: m.Name, Text: fmt.Sprintf("guest %s is down, and its newest disks are there", a.Guest),
+				Remedy: fmt.Sprintf("`pollux guest show %s` shows the cause", plain.Shell(a.Guest)),
 			})
 		case a.Primary.Host != m.Name:
 			left = append(left, a.Guest)
@@ -347,7 +347,7 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 			h.Moves = append(h.Moves, a.Guest)
 		case IsAlone(&a):
 			h.Reasons = append(h.Reasons, health.Reason{
-				Code: GuestAlone, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and has no second host: it would end", a.Guest), Remedy: "stop it first, or give it a second host",
+				Code: GuestAlone, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and has no second host: it would stop", a.Guest), Remedy: "stop it first, or give it a second host",
 			})
 		default:
 			h.Reasons = append(h.Reasons, health.Reason{
@@ -357,29 +357,29 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 	}
 	if m.Voter && f.majority("") && !f.majority(m.Name) {
 		h.Reasons = append(h.Reasons, health.Reason{
-			Code: health.NoMajority, Host: m.Name, Text: fmt.Sprintf("without %s too few voters are left to decide anything", m.Name), Remedy: "bring the missing voters back first, or add a witness",
+			Code: health.NoMajority, Host: m.Name, Text: fmt.Sprintf("without %s there would be no quorum", m.Name), Remedy: "bring the missing voters back first, or add a witness",
 		})
 	}
 	if !m.Answers {
 		h.Reasons = append(h.Reasons, health.Reason{
-			Code: health.HostSilent, Host: m.Name, Text: m.Name + " does not answer, and may run guests all the same", Remedy: "look at the machine itself",
+			Code: health.HostSilent, Host: m.Name, Text: m.Name + " is not responding, but may still be running guests", Remedy: "check the host directly",
 		})
 	}
 	h.MayEnd = len(h.Reasons) == 0
 	switch {
 	case !m.Answers:
-		h.Sentence = fmt.Sprintf("%s does not answer.", m.Name)
+		h.Sentence = fmt.Sprintf("%s is not responding.", m.Name)
 	case !h.MayEnd:
-		h.Sentence = fmt.Sprintf("%s has to stay on.", m.Name)
+		h.Sentence = fmt.Sprintf("%s must stay on.", m.Name)
 	case len(h.Moves) > 0:
 		h.Sentence = fmt.Sprintf("%s may be switched off: %s would move first.", m.Name, count(len(h.Moves), h.Moves[0]))
 	case len(left) > 0:
-		h.Sentence = fmt.Sprintf("%s may be switched off: guests have only their copies there.", m.Name)
+		h.Sentence = fmt.Sprintf("%s may be switched off: it holds only replicas.", m.Name)
 	default:
 		h.Sentence = fmt.Sprintf("%s may be switched off: no guest runs there.", m.Name)
 	}
 	if h.MayEnd && len(h.Moves)+len(left) > 0 {
-		h.Sentence += f.meanwhile(m, on, "are without protection", "is without protection")
+		h.Sentence += f.meanwhile(m, on, "are unprotected", "is unprotected")
 	}
 	return h
 }
@@ -413,11 +413,11 @@ func (f *Facts) sentence(c Cluster) string {
 	}
 	switch {
 	case len(f.Guests) == 0:
-		return "There is no guest yet."
+		return "There are no guests yet."
 	case len(down) > 0:
 		return fmt.Sprintf("%s %s down.", count(len(down), down[0]), one(len(down), "is", "are"))
 	case len(unknown) > 0:
-		return fmt.Sprintf("Whether %s %s is not known here: no majority answers.", lower(count(len(unknown), unknown[0])), one(len(unknown), "runs", "run"))
+		return fmt.Sprintf("Whether %s %s is unknown to this member: no quorum.", lower(count(len(unknown), unknown[0])), one(len(unknown), "runs", "run"))
 	case len(starting) > 0:
 		return fmt.Sprintf("%s %s not started yet.", count(len(starting), starting[0]), one(len(starting), "has", "have"))
 	case len(lossy) > 0 && len(alone) > 0:
@@ -428,17 +428,17 @@ func (f *Facts) sentence(c Cluster) string {
 	case len(alone) > 0:
 		return fmt.Sprintf("%s %s no second host.", count(len(alone), alone[0]), one(len(alone), "has", "have"))
 	case len(runs) == 0:
-		return "No guest runs."
+		return "No guest is running."
 	}
 	well := fmt.Sprintf("All %d guests are protected", len(runs))
 	switch {
 	case len(runs) == 1:
 		well = fmt.Sprintf("Guest %s is protected", runs[0])
 	case len(runs) < len(f.Guests):
-		well = fmt.Sprintf("All %d guests that run are protected", len(runs))
+		well = fmt.Sprintf("All %d running guests are protected", len(runs))
 	}
 	if !c.Safe {
-		well += ", but no voter can be spared"
+		well += ", but losing one more voter would lose quorum"
 	}
 	return well + "."
 }

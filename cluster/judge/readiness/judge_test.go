@@ -61,11 +61,11 @@ func TestJudge(t *testing.T) {
 		lost     string // by member: guests that would not survive its loss
 		mayEnd   string // hosts, and what would move
 	}{
-		{"nothing is there", pair(), nil, "There is no guest yet.", true, "", "a b"},
-		{"nothing runs", pair(), []GuestFacts{guest("ehr", health.Stopped, "", "")}, "No guest runs.", true, "", "a b"},
+		{"nothing is there", pair(), nil, "There are no guests yet.", true, "", "a b"},
+		{"nothing runs", pair(), []GuestFacts{guest("ehr", health.Stopped, "", "")}, "No guest is running.", true, "", "a b"},
 		{"one", pair(), []GuestFacts{ehr}, "Guest ehr is protected.", true, "", "a:ehr b"},
 		{"two", pair(), []GuestFacts{ehr, pacs}, "All 2 guests are protected.", true, "", "a:ehr b:pacs"},
-		{"and one that is stopped", pair(), []GuestFacts{ehr, pacs, guest("old", health.Stopped, "", "")}, "All 2 guests that run are protected.", true, "", "a:ehr b:pacs"},
+		{"and one that is stopped", pair(), []GuestFacts{ehr, pacs, guest("old", health.Stopped, "", "")}, "All 2 running guests are protected.", true, "", "a:ehr b:pacs"},
 
 		{"one without a second host", pair(), []GuestFacts{ehr, pacs, single("lab", "a")}, "Guest lab has no second host.", false, "a:lab", "b:pacs"},
 		{"three of four", pair(), []GuestFacts{ehr, single("alone", "a"), single("first", "b"), single("test", "b")}, "3 guests have no second host.", false, "a:alone b:first,test", ""},
@@ -76,7 +76,7 @@ func TestJudge(t *testing.T) {
 		{"a trial counts for nothing", pair(), []GuestFacts{ehr, trial}, "Guest ehr is protected.", true, "", "b"},
 		{"nor does one that is to stop", pair(), []GuestFacts{ehr, stops}, "Guest ehr is protected.", true, "", "a:ehr"},
 		{"nobody may miss another voter", append(pair("b"), Member{Name: "c", Host: true, Answers: true}, Member{Name: "d", Host: true, Answers: true}), []GuestFacts{guest("ehr", health.Protected, "c", "d")},
-			"Guest ehr is protected, but no voter can be spared.", false, "", "c:ehr d"},
+			"Guest ehr is protected, but losing one more voter would lose quorum.", false, "", "c:ehr d"},
 
 		{"b is lost", pair("b"), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "a", "")}, "2 guests would not survive the loss of host a.", false, "a:ehr,pacs", ""},
 		{"a replica is filled", pair(), []GuestFacts{ehr, guest("pacs", health.Syncing, "b", "")}, "Guest pacs would not survive the loss of host b.", false, "b:pacs", "a:ehr"},
@@ -85,7 +85,7 @@ func TestJudge(t *testing.T) {
 		{"the witness is lost", pair("w"), []GuestFacts{guest("ehr", health.Unprotected, "a", "b")}, "Guest ehr would not survive the loss of a host.", false, "a:ehr b:ehr", ""},
 		{"one is down", pair("a"), []GuestFacts{guest("ehr", health.Down, "a", ""), pacs}, "Guest ehr is down.", false, "", ""},
 		{"two can't be started", pair("a"), []GuestFacts{guest("ehr", health.Lost, "a", ""), guest("pacs", health.Down, "a", "")}, "2 guests are down.", false, "", ""},
-		{"cut off", pair("a", "b"), []GuestFacts{guest("ehr", health.Unknown, "a", "b")}, "Whether guest ehr runs is not known here: no majority answers.", false, "", ""},
+		{"cut off", pair("a", "b"), []GuestFacts{guest("ehr", health.Unknown, "a", "b")}, "Whether guest ehr runs is unknown to this member: no quorum.", false, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := Judge(Facts{Members: c.members, Guests: c.guests})
@@ -121,7 +121,7 @@ func TestJudge(t *testing.T) {
 
 // What the loss of a machine would do, in words.
 func TestLosses(t *testing.T) {
-	const another = " Until it is back they would not survive another one."
+	const another = " Until it is back they would not survive another failure."
 	five := append(pair(), Member{Name: "w2", Voter: true, Answers: true}, Member{Name: "w3", Voter: true, Answers: true})
 	for _, c := range []struct {
 		name    string
@@ -139,10 +139,10 @@ func TestLosses(t *testing.T) {
 			"Guest lab would not survive the loss of a."},
 		{"it has no replica", pair(), []GuestFacts{guest("ehr", health.Solo, "a", "")}, "a", "Guest ehr would not survive the loss of a."},
 		{"a guest waits for a bridge there", pair(), []GuestFacts{guest("ehr", health.Protected, "b", "a"), starts("lab", "a")}, "a",
-			"All guests that run survive the loss of a. Guest lab can't start without it." + another},
-		{"it is lost, and a copy with it", pair("a"), []GuestFacts{guest("ehr", health.Solo, "b", "")}, "a", "a does not answer. Until it is back, guests are without protection."},
-		{"the witness is lost", pair("w"), []GuestFacts{guest("ehr", health.Unprotected, "a", "b")}, "w", "w does not answer. Until it is back, guests are without protection."},
-		{"it is lost, and had one that is alone", pair("a"), []GuestFacts{single("lab", "b")}, "a", "a does not answer. No guest that runs needs it."},
+			"All running guests survive the loss of a. Guest lab can't start without it." + another},
+		{"it is lost, and a copy with it", pair("a"), []GuestFacts{guest("ehr", health.Solo, "b", "")}, "a", "a is not responding. Until it is back, guests are unprotected."},
+		{"the witness is lost", pair("w"), []GuestFacts{guest("ehr", health.Unprotected, "a", "b")}, "w", "w is not responding. Until it is back, guests are unprotected."},
+		{"it is lost, and had one that is alone", pair("a"), []GuestFacts{single("lab", "b")}, "a", "a is not responding. No running guest needs it."},
 	} {
 		for _, l := range Judge(Facts{Members: c.members, Guests: c.guests}).Losses {
 			if l.Member == c.member && l.Sentence != c.want {
@@ -158,7 +158,7 @@ func TestAThirdHost(t *testing.T) {
 	ehr, pacs := guest("ehr", health.Protected, "a", "b"), guest("pacs", health.Protected, "a", "b")
 	ehr.Guest.Spec.Hosts = []string{"a", "b", "c"}
 	old := guest("old", health.Protected, "a", "b")
-	const back, copied = "Until it is back they are without protection.", "Until they have a copy on another host they are without protection."
+	const back, copied = "Until it is back they are unprotected.", "Until they have a replica on another host they are unprotected."
 	for name, c := range map[string]struct {
 		members []Member
 		guests  []GuestFacts
@@ -166,9 +166,9 @@ func TestAThirdHost(t *testing.T) {
 		off     string // of b, in an orderly way
 		lost    string // by a fault
 	}{
-		"it is there":         {four, []GuestFacts{ehr}, alarms.Alarm{}, copied, "Until they have a copy on another host they would not survive another one."},
-		"another guest's not": {four, []GuestFacts{ehr, pacs}, alarms.Alarm{}, "Until it is back guest pacs is without protection, and the others until they have a copy on another host.", "guest pacs would not survive another one, and"},
-		"of two":              {four, []GuestFacts{ehr, pacs, old}, alarms.Alarm{}, "Until it is back 2 guests are without protection, and the others", "2 guests would not survive"},
+		"it is there":         {four, []GuestFacts{ehr}, alarms.Alarm{}, copied, "Until they have a replica on another host they would not survive another failure."},
+		"another guest's not": {four, []GuestFacts{ehr, pacs}, alarms.Alarm{}, "Until it is back guest pacs is unprotected, and the others until they have a replica on another host.", "guest pacs would not survive another failure, and"},
+		"of two":              {four, []GuestFacts{ehr, pacs, old}, alarms.Alarm{}, "Until it is back 2 guests are unprotected, and the others", "2 guests would not survive"},
 		"it is away":          {pair(), []GuestFacts{ehr}, alarms.Alarm{}, back, "Until it is back they would"},
 		"it is kept out":      {four, []GuestFacts{ehr}, alarms.Alarm{Code: alarms.HostKeptOut, Host: "c"}, back, "Until it is back they would"},
 		"it can't run it":     {four, []GuestFacts{ehr}, alarms.Alarm{Code: alarms.HostUnfit, Host: "c", Guest: "ehr"}, back, "Until it is back they would"},

@@ -64,9 +64,9 @@ func (r *Review) Next(by, note string, at time.Time, every int64, through map[st
 	next := Review{By: by, At: at.UTC(), Note: note, EverySeconds: max(every, 0), Through: map[string]Line{}}
 	switch {
 	case len(note) > NoteMax:
-		return next, fmt.Errorf("the note has %d bytes; at most %d are possible", len(note), NoteMax)
+		return next, fmt.Errorf("the note has %d bytes; the limit is %d", len(note), NoteMax)
 	case every > int64(EveryMax.Seconds()):
-		return next, fmt.Errorf("the next review is due within %d days at most, or never", EveryMax/(24*time.Hour))
+		return next, fmt.Errorf("the review interval must be at most %d days, or never", EveryMax/(24*time.Hour))
 	case every == 0 && r == nil:
 		next.EverySeconds = int64(Every.Seconds())
 	case every == 0:

@@ -31,12 +31,12 @@ func (was Busy) Next(load Load) (is Busy) {
 	host := load.Hosts[0].Values
 	if share := host[CPU.String()]; above(share, busyCPU, was.CPU) {
 		all := host[CPUs.String()]
-		is.CPU = fmt.Sprintf("its processors were %.0f %% busy in the last %d minutes%s: guests wait for them, and so would a takeover",
+		is.CPU = fmt.Sprintf("its CPUs were %.0f %% busy in the last %d minutes%s: this slows guests down and would delay a failover",
 			100*share, minutes, culprits(load.Guests, share, func(g Figures) float64 { return g.Cores / all }))
 	}
 	if all := host[MemoryTotal.String()]; all > 0 {
 		if share := host[Memory.String()] / all; above(share, busyMemory, was.Memory) {
-			is.Memory = fmt.Sprintf("%.0f %% of its memory were in use in the last %d minutes%s: little is left for guests that grow",
+			is.Memory = fmt.Sprintf("%.0f %% of its memory was in use in the last %d minutes%s: little is left for guests that grow",
 				100*share, minutes, culprits(load.Guests, share, func(g Figures) float64 {
 					return max(g.Values[Memory.String()], g.Values[ReplicaMemory.String()]) / all // it has been one of the two at a time
 				}))
@@ -60,7 +60,7 @@ func culprits(guests []Figures, used float64, shareOf func(Figures) float64) str
 		all = append(all, culprit{name, shareOf(g)})
 		used -= shareOf(g)
 	}
-	all = append(all, culprit{"the host's own programs", used})
+	all = append(all, culprit{"the host's own processes", used})
 	slices.SortStableFunc(all, func(a, b culprit) int { return cmp.Compare(b.share, a.share) })
 	var said []string
 	for i, c := range all[:min(len(all), culpritsMax)] {

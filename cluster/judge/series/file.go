@@ -72,7 +72,7 @@ func (p *page) encode() []byte {
 	return order.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-var errDamaged = errors.New("it is damaged, or of a later version")
+var errDamaged = errors.New("it is damaged, or from a later version")
 
 // Restore takes a file that Changed has returned.
 func (s *Store) Restore(name string, file []byte) error {
@@ -86,7 +86,7 @@ func (s *Store) Restore(name string, file []byte) error {
 			return nil
 		}
 	}
-	return errors.New("it belongs under another name")
+	return errors.New("its content does not match its name")
 }
 
 func decode(file []byte) (*page, error) {

@@ -329,8 +329,8 @@ func TestAHostIsNearlyFull(t *testing.T) {
 		{"a short rush", 5, 1, 99, "", ""},
 		{"calm again", 15, 0.2, 50, "", ""},
 		{"below the limits", 20, 0.83, 88, "", ""},
-		{"processors", 20, 0.95, 88, "95 % busy in the last 15 minutes (ehr 50 %, the host's own programs 34 %, the replica of twin 10 %)", ""},
-		{"memory, and a little less busy", 20, 0.83, 95, "83 % busy", "95 % of its memory were in use in the last 15 minutes (the replica of twin 60 %, ehr 40 %)"},
+		{"processors", 20, 0.95, 88, "95 % busy in the last 15 minutes (ehr 50 %, the host's own processes 34 %, the replica of twin 10 %)", ""},
+		{"memory, and a little less busy", 20, 0.83, 95, "83 % busy", "95 % of its memory was in use in the last 15 minutes (the replica of twin 60 %, ehr 40 %)"},
 		{"over", 20, 0.7, 80, "", ""},
 	} {
 		for end := now + 60*c.minutes; now < end; now += 20 {

@@ -76,19 +76,19 @@ type From struct {
 
 // Complete fills in the defaults, and says what is wrong.
 func (s *Settings) Complete() error {
-	errs := []error{names.Site(s.Name), complete(&s.MaxAgeSeconds, DefaultMaxAge, "the greatest age of a copy")}
+	errs := []error{names.Site(s.Name), complete(&s.MaxAgeSeconds, DefaultMaxAge, "the maximum age of a site copy")}
 	switch {
 	case (s.To == nil) == (s.From == nil):
-		errs = append(errs, errors.New("copies go either to a site or come from it"))
+		errs = append(errs, errors.New("a site either receives copies or sends them"))
 	case s.To != nil:
 		errs = append(errs, s.To.check())
 	default:
-		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), complete(&s.From.KeepSeconds, DefaultKeep, "the time for which copies are kept"))
+		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies"))
 		if s.From.ReuseBackups != "" {
 			errs = append(errs, backupplan.CheckDirectory(s.From.ReuseBackups))
 		}
 		if s.From.QuotaBytes <= 0 {
-			errs = append(errs, errors.New("give a quota: how much room the site's copies may take"))
+			errs = append(errs, errors.New("specify a quota: the disk space that the site's copies may use"))
 		}
 	}
 	return errors.Join(errs...)
@@ -99,7 +99,7 @@ func complete(seconds *int64, usual time.Duration, what string) error {
 		*seconds = int64(usual / time.Second)
 	}
 	if *seconds < 0 || *seconds > int64(MaxTime/time.Second) {
-		return fmt.Errorf("%s is 1 second to %d days", what, MaxTime/(24*time.Hour))
+		return fmt.Errorf("%s must be between 1 second and %d days", what, MaxTime/(24*time.Hour))
 	}
 	return nil
 }
@@ -107,11 +107,11 @@ func complete(seconds *int64, usual time.Duration, what string) error {
 func (t *To) check() error {
 	switch u, err := url.Parse("https://" + t.Address); {
 	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > addressMax:
-		return errors.New("give the api_address of the other site's host, like 10.78.1.1:7702")
+		return errors.New("specify the api_address of the other site's host, like 10.78.1.1:7702")
 	case t.RateBytes != 0 && t.RateBytes < MinRate:
-		return fmt.Errorf("the rate is %d KiB in a second or more", MinRate>>10)
+		return fmt.Errorf("the rate must be at least %d KiB/s", MinRate>>10)
 	case len(t.Guests) > MaxGuests:
-		return fmt.Errorf("a site takes %d guests at most", MaxGuests)
+		return fmt.Errorf("a site accepts at most %d guests", MaxGuests)
 	}
 	for _, guest := range t.Guests {
 		if err := names.Guest(guest); err != nil {

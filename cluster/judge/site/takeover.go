@@ -64,14 +64,14 @@ func (a Arrival) Label() string {
 // Fallback says which copy to use after the restore of one has failed, or "" if the copy was not the cause.
 // unreadable says that the restore ran into damage, which a failing file system may not have recorded.
 func Fallback(all []Arrival, before time.Time, failed Arrival, unreadable bool) string {
-	how := "repeat the takeover to use it"
+	how := "repeat the site failover to use it"
 	if !slices.ContainsFunc(all, func(a Arrival) bool { return a.Folder == failed.Folder && a.Number == failed.Number && a.Damage != "" }) {
 		first := slices.IndexFunc(all, func(a Arrival) bool { return a.Folder == failed.Folder })
 		if !unreadable || first < 0 {
 			return ""
 		}
 		before = all[first].At // any image of the series may be the damaged one
-		how = "repeat the takeover of this guest with --before " + before.Format(time.RFC3339Nano)
+		how = "repeat the site failover of this guest with --before " + before.Format(time.RFC3339Nano)
 	}
 	if good, _ := Select(all, before); good.Folder != "" {
 		return "the newest good copy is " + good.Label() + ": " + how

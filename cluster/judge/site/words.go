@@ -12,9 +12,9 @@ func (g Taken) Waits() bool { return !g.Done && g.Error == "" }
 func (g Taken) Words() string {
 	switch {
 	case g.Error != "":
-		return "not taken over: " + g.Error
+		return "failover failed: " + g.Error
 	case g.Done:
-		return "restored, and told to start"
+		return "restored, start requested"
 	}
 	return "to be restored and started"
 }
@@ -28,7 +28,7 @@ func (t Status) Words(c Copy) string {
 	}
 	switch {
 	case !t.TakenOver.IsZero():
-		return "the site was taken over at " + t.TakenOver.UTC().Format("2006-01-02 15:04 UTC")
+		return "the site was failed over at " + t.TakenOver.UTC().Format("2006-01-02 15:04 UTC")
 	case t.Revoked:
 		return "the site's token is revoked"
 	}
@@ -43,7 +43,7 @@ func (t Status) Words(c Copy) string {
 		said = append(said, "too old")
 	}
 	if c.Sending {
-		said = append(said, fmt.Sprintf("%.0f %% of the next one have arrived", 100*float64(c.Bytes)/float64(max(c.OfBytes, 1))))
+		said = append(said, fmt.Sprintf("%.0f %% of the next one received", 100*float64(c.Bytes)/float64(max(c.OfBytes, 1))))
 	}
 	if c.Error != "" {
 		said = append(said, c.Error)

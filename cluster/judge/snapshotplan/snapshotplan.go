@@ -43,7 +43,7 @@ func (p Plan) Complete() (Plan, error) {
 		return p, err
 	}
 	if p.KeepSeconds < 1 || p.KeepSeconds > int64(hostinfo.MaxKeep/time.Second) {
-		return p, fmt.Errorf("say for how long the snapshots of a schedule are kept, up to %d days", hostinfo.MaxKeep/(24*time.Hour))
+		return p, fmt.Errorf("specify the retention of scheduled snapshots, up to %d days", hostinfo.MaxKeep/(24*time.Hour))
 	}
 	// In UTC: an hour of daylight saving may cost one more. A schedule has fewer times in a week than are looked at.
 	times, _ := schedule.Parse(p.When, "UTC")
@@ -53,7 +53,7 @@ func (p Plan) Complete() (Plan, error) {
 	}
 	for i, at := range all[Most:] {
 		if at.Sub(all[i]) < p.Keep() {
-			return p, fmt.Errorf("that would keep more than %d snapshots, each a whole copy: make them less often, or keep them for a shorter time", Most)
+			return p, fmt.Errorf("that would keep more than %d snapshots, each a full copy: take them less often, or shorten the retention", Most)
 		}
 	}
 	return p, nil

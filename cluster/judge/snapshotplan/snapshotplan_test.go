@@ -24,8 +24,8 @@ func TestWhichPlansAreTaken(t *testing.T) {
 		{"mon-fri 08:00,12:00,16:00", 7 * day, ""},
 		{"every 1h", day + 1, "more than 24"},
 		{"mon-fri 08:00,12:00,16:00", 12 * day, "more than 24"},
-		{"daily 02:00", 0, "for how long"},
-		{"every 366d", 1 << 62, "for how long"},
+		{"daily 02:00", 0, "specify the retention"},
+		{"every 366d", 1 << 62, "specify the retention"},
 		{"often", day, "write it like"},
 	} {
 		_, err := Plan{When: c.when, KeepSeconds: c.keep}.Complete()

@@ -81,7 +81,7 @@ func (c *Certificates) CheckCopy(p pki.CopyProof, path string) error {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	if path != "" && c.Identity.IsKey(path) {
-		return fmt.Errorf("%w: %s is the key itself, not a copy: put a copy where it outlasts this machine, and name that", refusal.ErrRefused, path)
+		return fmt.Errorf("%w: %s is the key itself, not a copy: store a copy outside this host, and specify that", refusal.ErrRefused, path)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]b
 	}
 	self := c.Identity.Name()
 	if off := doubt(self, c.Reports.All(ctx, peers.AnswerTime)); off != 0 {
-		return nil, fmt.Errorf("%w: the clock of %s, which signs, is %v away from all others': a certificate would end at the wrong time; set the clock right first", refusal.ErrRefused, self, off.Round(time.Second))
+		return nil, fmt.Errorf("%w: the clock of the signing host %s differs by %v from all others: a certificate would expire at the wrong time; correct the clock first", refusal.ErrRefused, self, off.Round(time.Second))
 	}
 	der, serial, err := c.Issuer.Renew(who, csr)
 	if err != nil {
@@ -201,7 +201,7 @@ func (c *Certificates) askIssuers(ctx context.Context, csr []byte) ([]byte, erro
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
 	}
-	return nil, fmt.Errorf("%w: no host that answers can sign a certificate; the one with ca.key must run: %w", refusal.ErrUnreachable, errors.Join(errs...))
+	return nil, fmt.Errorf("%w: no reachable host can sign a certificate; the one with ca.key must be running: %w", refusal.ErrUnreachable, errors.Join(errs...))
 }
 
 // KeepRenewed renews this machine's certificate long before it expires.

@@ -81,7 +81,7 @@ func (g *GossipKey) Follow(ctx context.Context) {
 			continue
 		}
 		if err := g.gossip.Take(key); err != nil {
-			g.log.Error("the key of gossip in the log is no good", zap.Error(err))
+			g.log.Error("the gossip key in the log is invalid", zap.Error(err))
 			continue
 		}
 		used, mark := bytes.Equal(g.gossip.Key(), key), keyMark(key)
@@ -101,10 +101,10 @@ func (g *GossipKey) Follow(ctx context.Context) {
 			err = g.gossip.Use(key)
 		} else if err = g.keep(key); err == nil {
 			err = g.gossip.Drop()
-			g.log.Info("gossip has a new key, and the old one counts no more")
+			g.log.Info("the gossip key was rotated, and the old one is no longer accepted")
 		}
 		if err != nil {
-			g.log.Error("change the key of gossip", zap.Error(err))
+			g.log.Error("rotate the gossip key", zap.Error(err))
 		}
 	}
 }

@@ -19,24 +19,24 @@ func backups(g *picture.Guest) (found []alarms.Alarm) {
 	}
 	cause := ""
 	if b.Failing() {
-		text := fmt.Sprintf("the planned backup of guest %s has failed %d times in a row, last on %s: %s", g.Guest, b.Failure.InRow, b.Failure.Host, plain.Text(b.Failure.Error))
-		a := raise(alarms.Alarm{Code: alarms.BackupFailed, Guest: g.Guest}, text, fmt.Sprintf("remove the cause, then `pollux backup plan run %s`", plain.Shell(g.Guest)))
+		text := fmt.Sprintf("the scheduled backup of guest %s has failed %d times in a row, last on %s: %s", g.Guest, b.Failure.InRow, b.Failure.Host, plain.Text(b.Failure.Error))
+		a := raise(alarms.Alarm{Code: alarms.BackupFailed, Guest: g.Guest}, text, fmt.Sprintf("fix the cause, then run `pollux backup plan run %s`", plain.Shell(g.Guest)))
 		found, cause = append(found, a), a.ID
 	}
 	if b.Overdue {
-		text := fmt.Sprintf("the backup of guest %s is overdue, and it has no good one", g.Guest)
+		text := fmt.Sprintf("the backup of guest %s is overdue, and it has no successful backup", g.Guest)
 		if b.Last != nil {
-			text = fmt.Sprintf("the backup of guest %s is overdue, and its last good one is of %s", g.Guest, b.Last.At.UTC().Format("2006-01-02 15:04 UTC"))
+			text = fmt.Sprintf("the backup of guest %s is overdue, and its last successful backup is from %s", g.Guest, b.Last.At.UTC().Format("2006-01-02 15:04 UTC"))
 		}
-		remedy := fmt.Sprintf("`pollux backup plan run %s` makes one, or says why not", plain.Shell(g.Guest))
+		remedy := fmt.Sprintf("`pollux backup plan run %s` starts one, or shows why it can't", plain.Shell(g.Guest))
 		if b.Running != nil {
-			remedy = fmt.Sprintf("one is under way on %s: if `pollux backup list` shows no progress, see to the file system of %s there", b.Running.Host, plain.Text(b.Plan.Directory))
+			remedy = fmt.Sprintf("one is in progress on %s: if `pollux backup list` shows no progress, check the file system of %s there", b.Running.Host, plain.Text(b.Plan.Directory))
 		}
 		found = append(found, raise(alarms.Alarm{Code: alarms.BackupOverdue, Guest: g.Guest, Since: b.Deadline, Because: cause}, text, remedy))
 	}
 	if b.Undeleted != "" {
-		text := fmt.Sprintf("guest %s has more backups than its plan keeps: %s", g.Guest, plain.Text(b.Undeleted))
-		found = append(found, raise(alarms.Alarm{Code: alarms.BackupUndeleted, Guest: g.Guest}, text, "remove the cause before the directory is full; the next good backup tries again"))
+		text := fmt.Sprintf("guest %s has more backups than its retention allows: %s", g.Guest, plain.Text(b.Undeleted))
+		found = append(found, raise(alarms.Alarm{Code: alarms.BackupUndeleted, Guest: g.Guest}, text, "fix the cause before the directory is full; deletion is retried after the next successful backup"))
 	}
 	return found
 }

@@ -20,7 +20,7 @@ import (
 
 // What a guest suffers from is told before the guest, and once, if nothing else is wrong with it.
 func TestWhatFollowsFromWhat(t *testing.T) {
-	silentB := health.Reason{Code: health.HostSilent, Host: "b", Text: "b does not answer"}
+	silentB := health.Reason{Code: health.HostSilent, Host: "b", Text: "b is not responding"}
 	short := health.Reason{Code: health.NoMajority, Text: "two voters have to answer"}
 	own := health.Reason{Code: health.HostFault, Host: "a", Text: "KVM is gone"}
 	all := []picture.Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "w", Voter: true, Role: pki.RoleWitness}}

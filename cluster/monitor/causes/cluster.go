@@ -34,11 +34,11 @@ func voters(members []picture.Member, hosts map[string]peers.HostInfo) (all []al
 		var a alarms.Alarm
 		switch {
 		case m.Voter:
-			a = raise(alarms.Alarm{Code: alarms.VoterSilent, Host: m.Name}, fmt.Sprintf("the voter %s does not answer", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.VoterSilent, Host: m.Name}, fmt.Sprintf("the voter %s is not responding", m.Name), startIt)
 		case m.Standby && m.Role == pki.RoleHost:
-			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("host %s does not answer", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("host %s is not responding", m.Name), startIt)
 		case m.Standby:
-			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("%s, which stands by to vote in place of a lost voter, does not answer", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("the standby voter %s is not responding", m.Name), startIt)
 		default:
 			continue
 		}
@@ -52,19 +52,19 @@ func quorum(self string, members []picture.Member, q picture.Quorum) (all []alar
 	witness := slices.ContainsFunc(members, func(m picture.Member) bool { return m.Role == pki.RoleWitness })
 	switch {
 	case q.Voters == 0: // the first seconds of a machine that has just joined
-		all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s is entering the cluster, and has not heard from the other members yet", self),
-			"if that lasts, see whether their daemons run, and whether a firewall stands between"))
+		all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s is connecting to the cluster, and has not reached the other members yet", self),
+			"if this persists, check that their daemons are running and that no firewall blocks them"))
 	case !q.Healthy:
-		a := raise(alarms.Alarm{Code: alarms.NoMajority}, "no majority of the voters: a guest that loses its host now stops, to avoid a split brain", "bring the missing voters back")
+		a := raise(alarms.Alarm{Code: alarms.NoMajority}, "no quorum: a guest that loses its host now stops, to avoid a split brain", "bring the missing voters back")
 		all = append(all, a.Worded(a.Text))
 		if len(q.Unmet) > 0 {
 			all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s has not found %s since its start", self, strings.Join(q.Unmet, ", ")),
-				"switch them on, or, where all machines have new addresses, name one of the others in peers in its configuration"))
+				"switch them on or, if all members have new addresses, add one of them to peers in its configuration"))
 		}
 	case len(members) > 1 && q.Tolerates == 0:
-		all = append(all, raise(alarms.Alarm{Code: alarms.NoSpareVoter}, "the next loss of a voter leaves no majority", "bring the missing voters back, or add a witness").Joined("; "))
+		all = append(all, raise(alarms.Alarm{Code: alarms.NoSpareVoter}, "losing one more voter would lose quorum", "bring the missing voters back, or add a witness").Joined("; "))
 	case len(members) > 1 && !witness:
-		a := raise(alarms.Alarm{Code: alarms.NoWitness}, "the cluster has no witness: the loss of one host can leave no majority", "let one join (`pollux token NAME --role witness`)")
+		a := raise(alarms.Alarm{Code: alarms.NoWitness}, "the cluster has no witness: losing one host can lose quorum", "add one (`pollux token NAME --role witness`)")
 		all = append(all, a.Worded(a.Text))
 	}
 	return all
@@ -87,8 +87,8 @@ func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyNotCopied, Host: keepers[0]}, "the CA's key exists only on "+keepers[0],
 			"keep a copy of its pki/ca.key elsewhere, and confirm it with `pollux cert confirm FILE`")}
 	case len(keepers) == 0 && members > 0 && len(hosts) >= members:
-		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyMissing}, "no machine has the CA's key",
-			"nobody can join, and no certificate be renewed, until your copy of it lies in pki/ca.key on one of the hosts")}
+		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyMissing}, "no member has the CA's key",
+			"members can't join and certificates can't be renewed until you restore your copy to pki/ca.key on one of the hosts")}
 	}
 	return nil
 }
@@ -96,12 +96,12 @@ func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 // certificates are those that are soon not good any more.
 func certificates(hosts map[string]peers.HostInfo, ca peers.Certificate, now time.Time) (all []alarms.Alarm) {
 	if left := ca.CA.NotAfter.Sub(now); left < caWarning {
-		all = append(all, raise(alarms.Alarm{Code: alarms.CAEnds}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "all machines then need a new cluster to talk to each other"))
+		all = append(all, raise(alarms.Alarm{Code: alarms.CAEnds}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "after that the members can't communicate, and you must create a new cluster"))
 	}
 	for name, info := range hosts {
 		if c := info.Certificate; c != nil && c.NotAfter.Sub(now) < certificateWarning {
 			all = append(all, raise(alarms.Alarm{Code: alarms.CertificateEnds, Host: name},
-				fmt.Sprintf("the certificate of %s expires on %s and could not be renewed", name, c.NotAfter.Format(time.DateOnly)), "is the host with the CA's key there?"))
+				fmt.Sprintf("the certificate of %s expires on %s and could not be renewed", name, c.NotAfter.Format(time.DateOnly)), "check that the host with the CA's key is reachable"))
 		}
 	}
 	return all
@@ -114,12 +114,12 @@ func tokens(users []access.User, now time.Time) (all []alarms.Alarm) {
 			continue
 		}
 		end := time.Unix(u.ExpiresUnix, 0)
-		remedy := fmt.Sprintf("`pollux user renew %s` makes a new one, `pollux user remove %s` removes the user", plain.Shell(u.Name), plain.Shell(u.Name))
+		remedy := fmt.Sprintf("`pollux user renew %s` issues a new one, `pollux user remove %s` removes the user", plain.Shell(u.Name), plain.Shell(u.Name))
 		switch left := end.Sub(now); {
 		case left <= 0:
-			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnded, Subject: u.Name, Since: end.UTC()}, fmt.Sprintf("the token of user %s has ended on %s", u.Name, end.UTC().Format(time.DateOnly)), remedy))
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnded, Subject: u.Name, Since: end.UTC()}, fmt.Sprintf("the token of user %s expired on %s", u.Name, end.UTC().Format(time.DateOnly)), remedy))
 		case left < min(endsSoon, u.Lifetime()/endsSoonShare):
-			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnds, Subject: u.Name}, fmt.Sprintf("the token of user %s ends on %s", u.Name, end.UTC().Format("2006-01-02 15:04 UTC")), remedy))
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnds, Subject: u.Name}, fmt.Sprintf("the token of user %s expires on %s", u.Name, end.UTC().Format("2006-01-02 15:04 UTC")), remedy))
 		}
 	}
 	return all

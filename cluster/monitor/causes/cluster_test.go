@@ -32,13 +32,13 @@ func TestCertificates(t *testing.T) {
 func TestVoters(t *testing.T) {
 	members := []picture.Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "w", Voter: true}, {Name: "w2", Standby: true}, {Name: "w3", Standby: true}, {Name: "new"}}
 	got := strings.Join(lines(voters(members, map[string]peers.HostInfo{"a": {}, "w": {}, "w2": {}})), "\n")
-	if got != "the voter b does not answer\nw3, which stands by to vote in place of a lost voter, does not answer" {
+	if got != "the voter b is not responding\nthe standby voter w3 is not responding" {
 		t.Error(got)
 	}
 }
 
 func TestLostHostIsCalledAHost(t *testing.T) {
-	if got := lines(voters([]picture.Member{{Name: "b", Role: pki.RoleHost, Standby: true}}, nil)); len(got) != 1 || got[0] != "host b does not answer" {
+	if got := lines(voters([]picture.Member{{Name: "b", Role: pki.RoleHost, Standby: true}}, nil)); len(got) != 1 || got[0] != "host b is not responding" {
 		t.Error(got)
 	}
 }

@@ -19,5 +19,5 @@ func overdueDrill(g *picture.Guest) []alarms.Alarm {
 		text += "; the last one: " + s.Last.Words()
 	}
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.DrillOverdue, Guest: g.Guest}, text,
-		fmt.Sprintf("remove the cause, then run `pollux guest drill %s`", plain.Shell(g.Guest)))}
+		fmt.Sprintf("fix the cause, then run `pollux guest drill %s`", plain.Shell(g.Guest)))}
 }

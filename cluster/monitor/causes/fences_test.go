@@ -21,9 +21,9 @@ func TestFencesOfAllMembers(t *testing.T) {
 		"x": {}, // of a version that does not tell
 	}))
 	want := []string{
-		"the fence device of a does not answer b: timeout; see what `pollux fence test a` says on b",
+		"the fence device of a is not responding to b: timeout; run `pollux fence test a` on b",
 		"w can't use its watchdog: no such device",
-		"fencing of c failed:  (until `pollux fence test c` gets an answer on b)",
+		"fencing of c failed:  (until `pollux fence test c` succeeds on b)",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)

@@ -52,7 +52,7 @@ func halted(a *pact.Assignment) []alarms.Alarm {
 	if a.Halted == "" || a.Desired == pact.DesiredRunning || a.IsTrial() {
 		return nil
 	}
-	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestHalted, Guest: a.Guest}, fmt.Sprintf("guest %s is off without an order: it %s", a.Guest, a.Halted.Text()),
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestHalted, Guest: a.Guest}, fmt.Sprintf("guest %s stopped unexpectedly: it %s", a.Guest, a.Halted.Text()),
 		fmt.Sprintf("start it with `pollux guest start %s`, or confirm the stop with `pollux guest stop %s`", plain.Shell(a.Guest), plain.Shell(a.Guest))).Joined("; ")}
 }
 
@@ -82,7 +82,7 @@ func disks(g *picture.Guest) (all []alarms.Alarm) {
 		}
 		for _, d := range p.Status.SuspectDisks {
 			all = append(all, raise(alarms.Alarm{Code: alarms.DiskSuspect, Guest: g.Guest, Host: p.Host, Subject: fmt.Sprintf("disk %d", d.Disk)},
-				fmt.Sprintf("disk %d of guest %s on %s is suspect, %d reads have failed", d.Disk, g.Guest, p.Host, d.Errors), "replace the storage under it"))
+				fmt.Sprintf("disk %d of guest %s on %s is suspect, %d reads have failed", d.Disk, g.Guest, p.Host, d.Errors), "replace the underlying storage"))
 		}
 	}
 	return all
@@ -96,8 +96,8 @@ func behaviour(g *picture.Guest) (all []alarms.Alarm) {
 		}
 		for _, f := range p.Status.SwitchFrames {
 			all = append(all, raise(alarms.Alarm{Code: alarms.SwitchTalk, Guest: g.Guest, Subject: fmt.Sprintf("card %d, %s", f.Card, f.Protocol)},
-				fmt.Sprintf("guest %s sends %s frames on its network card %d, which %s drops: they can make a switch disable the host's port", g.Guest, f.Protocol, f.Card, p.Host),
-				fmt.Sprintf("Look for a bridge or VPN in the guest; where it has to take part: `pollux guest switch-control %s on`", plain.Shell(g.Guest))).Joined(". "))
+				fmt.Sprintf("guest %s sends %s frames on its NIC %d, which %s drops: they can make a switch disable the host's port", g.Guest, f.Protocol, f.Card, p.Host),
+				fmt.Sprintf("Check for a bridge or VPN in the guest; to allow these frames: `pollux guest switch-control %s on`", plain.Shell(g.Guest))).Joined(". "))
 		}
 	}
 	return all
@@ -131,11 +131,11 @@ func objectives(all []coverage.Coverage) (found []alarms.Alarm) {
 			}
 			a.Code = alarms.ObjectiveAtRisk
 		}
-		text := fmt.Sprintf("guest %s was without protection for %s this month, of the %s that it may be", c.Guest, report.Time(c.Counted()), report.Time(c.MaxSeconds))
+		text := fmt.Sprintf("guest %s was unprotected for %s this month; its objective allows %s", c.Guest, report.Time(c.Counted()), report.Time(c.MaxSeconds))
 		if c.DisputedSeconds > 0 {
 			text += fmt.Sprintf("; members disagree about %s of the month", report.Time(c.DisputedSeconds))
 		}
-		found = append(found, raise(a, text, "`pollux report` tells the causes"))
+		found = append(found, raise(a, text, "`pollux report` shows the causes"))
 	}
 	return found
 }

@@ -16,7 +16,7 @@ import (
 // Somebody has to get up for a guest that the next fault takes down, unless its protection is on the way or a colleague works on its other host.
 func TestSeverityOfGuests(t *testing.T) {
 	a := pact.Assignment{Guest: "ehr", Desired: pact.DesiredRunning, Primary: pact.Party{Host: "a"}, Spec: pact.Spec{Hosts: []string{"a", "b"}}}
-	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b does not answer", Remedy: "start it", Since: link.Moment{}}}
+	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is not responding", Remedy: "start it", Since: link.Moment{}}}
 	for _, c := range []struct {
 		name     string
 		how      health.Health
@@ -34,7 +34,7 @@ func TestSeverityOfGuests(t *testing.T) {
 		if len(all) != 1 || all[0].Code != c.code || all[0].Severity != c.severity || all[0].Guest != "ehr" || all[0].Line() != c.how.Alarm(a) {
 			t.Errorf("%s: %+v", c.name, all)
 		}
-		if len(c.how.Reasons) > 0 && (all[0].Remedy != "start it" || strings.Contains(all[0].Text, "start it") || !strings.Contains(all[0].Text, "b does not answer")) {
+		if len(c.how.Reasons) > 0 && (all[0].Remedy != "start it" || strings.Contains(all[0].Text, "start it") || !strings.Contains(all[0].Text, "b is not responding")) {
 			t.Errorf("%s: text %q, remedy %q", c.name, all[0].Text, all[0].Remedy)
 		}
 	}
@@ -51,7 +51,7 @@ func TestBehaviour(t *testing.T) {
 		{Host: "c"},
 	}}
 	got := lines(behaviour(g))
-	if len(got) != 1 || !strings.HasPrefix(got[0], "guest ehr sends spanning tree frames on its network card 1, which a drops") {
+	if len(got) != 1 || !strings.HasPrefix(got[0], "guest ehr sends spanning tree frames on its NIC 1, which a drops") {
 		t.Errorf("%q", got)
 	}
 }
@@ -67,7 +67,7 @@ func TestObjectives(t *testing.T) {
 	if len(found) != 3 || found["risk"].Code != alarms.ObjectiveAtRisk || found["used"].Code != alarms.ObjectiveAtRisk || found["missed"].Code != alarms.ObjectiveMissed {
 		t.Errorf("%+v", found)
 	}
-	if text := found["missed"].Text; !strings.Contains(text, "for 31m this month, of the 30m") {
+	if text := found["missed"].Text; !strings.Contains(text, "for 31m this month; its objective allows 30m") {
 		t.Error(text)
 	}
 }

@@ -32,7 +32,7 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		h := hosts[name]
 		if h.FreeBytes != nil && *h.FreeBytes < lowSpace {
 			all = append(all, raise(alarms.Alarm{Code: alarms.StateRoomShort, Host: name}, fmt.Sprintf("%s has only %d MiB left for %s", name, *h.FreeBytes>>20, h.StateDir),
-				"without room there nothing can be changed, and guests' disks fail"))
+				"when it is full, no change can be made and guests' disk writes fail"))
 		}
 		if ahead := h.Ahead - hosts[right].Ahead; ahead.Abs() > ClockSkew {
 			way := "ahead of"
@@ -40,7 +40,7 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 				way = "behind"
 			}
 			all = append(all, raise(alarms.Alarm{Code: alarms.ClockDiffers, Host: name}, fmt.Sprintf("the clock of %s is %v %s that of %s", name, ahead.Abs().Round(time.Second), way, right),
-				"have both follow the same time servers"))
+				"synchronize both with the same NTP servers"))
 		}
 		if version := hosts[current].Version; h.Version != version {
 			all = append(all, raise(alarms.Alarm{Code: alarms.VersionsDiffer, Host: name}, fmt.Sprintf("%s runs version %s, %s runs %s", name, h.Version, current, version), "finish the upgrade"))
@@ -84,7 +84,7 @@ func networks(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		for name, n := range info.Networks {
 			if n.State == fencing.Lost {
 				a := raise(alarms.Alarm{Code: alarms.NetLost, Host: host, Subject: name}, fmt.Sprintf("%s has lost the network %s of its guests (%s: %s)", host, name, n.Bridge, n.Reason),
-					"repair the cable, card or switch")
+					"repair the cable, NIC or switch")
 				all = append(all, a.Worded(a.Text))
 			}
 			if n.Warning != "" {
@@ -117,7 +117,7 @@ func links(hosts map[string]peers.HostInfo) []alarms.Alarm {
 				switch {
 				case !used || err != nil:
 				case l.State == "down":
-					add(alarms.LinkDown, name, to, fmt.Sprintf("the replication link from %s to %s is down", name, to), "guests that are protected over it have no second way any more")
+					add(alarms.LinkDown, name, to, fmt.Sprintf("the replication link from %s to %s is down", name, to), "guests that replicate over it no longer have a redundant path")
 				case l.State != "good":
 					add(alarms.LinkBad, name, to, fmt.Sprintf("the replication link from %s to %s is %s: %s", name, to, l.State, l.Detail), "")
 				}
@@ -156,7 +156,7 @@ func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		for _, d := range f.Devices {
 			if d.Error != "" {
 				a := raise(alarms.Alarm{Code: alarms.FenceSilent, Host: d.Host, Subject: name, Detail: d.Error},
-					fmt.Sprintf("the fence device of %s does not answer %s", d.Host, name), fmt.Sprintf("see what `pollux fence test %s` says on %s", plain.Shell(d.Host), name)).Seen(d.Since)
+					fmt.Sprintf("the fence device of %s is not responding to %s", d.Host, name), fmt.Sprintf("run `pollux fence test %s` on %s", plain.Shell(d.Host), name)).Seen(d.Since)
 				all = append(all, a.Worded(a.Text+": "+alarms.DetailHere+"; "+a.Remedy))
 			}
 		}
@@ -166,9 +166,9 @@ func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	}
 	for _, host := range slices.Sorted(maps.Keys(bad)) {
 		r := bad[host]
-		until := fmt.Sprintf("until `pollux fence test %s` gets an answer on %s", plain.Shell(r.Host), r.by)
+		until := fmt.Sprintf("until `pollux fence test %s` succeeds on %s", plain.Shell(r.Host), r.by)
 		a := raise(alarms.Alarm{Code: alarms.FenceFailed, Host: r.Host, Guest: r.Guest, Since: r.Time, Detail: r.Detail},
-			"fencing of "+r.Host+" "+r.Stage, "see whether it is off. The alarm stays "+until)
+			"fencing of "+r.Host+" "+r.Stage, "check whether it is off. The alarm stays "+until)
 		all = append(all, a.Worded(a.Text+": "+alarms.DetailHere+" ("+until+")"))
 	}
 	return all

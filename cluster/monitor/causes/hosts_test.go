@@ -33,10 +33,10 @@ func TestHosts(t *testing.T) {
 		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: room(1000), Ahead: time.Second}, nil},
 		{"an earlier version, which tells less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
 		{"full", peers.HostInfo{Version: "2", FreeBytes: room(0), StateDir: "/var/lib/pollux"},
-			[]string{"b has only 0 MiB left for /var/lib/pollux: without room there nothing can be changed, and guests' disks fail"}},
-		{"ahead", peers.HostInfo{Version: "2", Ahead: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: have both follow the same time servers"}},
+			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests' disk writes fail"}},
+		{"ahead", peers.HostInfo{Version: "2", Ahead: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
 		{"slow", peers.HostInfo{Version: "2", Found: []alarms.Trouble{{Code: alarms.DiskSlow, Text: "its disk is slow"}}}, []string{"b: its disk is slow"}},
-		{"behind", peers.HostInfo{Version: "2", Ahead: -time.Hour}, []string{"the clock of a is 1h0m0s ahead of that of b: have both follow the same time servers"}},
+		{"behind", peers.HostInfo{Version: "2", Ahead: -time.Hour}, []string{"the clock of a is 1h0m0s ahead of that of b: synchronize both with the same NTP servers"}},
 	} {
 		got := lines(Hosts(map[string]peers.HostInfo{"a": {Version: "2"}, "b": c.other}))
 		if !slices.Equal(got, c.want) {
@@ -54,7 +54,7 @@ func TestAllNameTheSameMachine(t *testing.T) {
 		got := lines(Hosts(map[string]peers.HostInfo{
 			"a": {Version: "2", Ahead: asked.ago}, "b": {Version: "2", Ahead: asked.ago - time.Hour}, "w": {Version: "1", Ahead: asked.ago - time.Second},
 		}))
-		want := []string{"the clock of b is 59m59s behind that of w: have both follow the same time servers", "w runs version 1, a runs 2: finish the upgrade"}
+		want := []string{"the clock of b is 59m59s behind that of w: synchronize both with the same NTP servers", "w runs version 1, a runs 2: finish the upgrade"}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s says %q", asked.name, got)
 		}

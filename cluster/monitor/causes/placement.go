@@ -14,7 +14,7 @@ func reserve(f *placement.Forecast) (all []alarms.Alarm) {
 		all = append(all, raise(alarms.Alarm{Code: alarms.ReserveShort}, f.Finding, f.Remedy))
 	}
 	for _, b := range f.Broken {
-		all = append(all, raise(alarms.Alarm{Code: alarms.RuleBroken, Guest: b.Guest}, "the rule of guest "+b.Guest+" is not kept: "+b.Text, "`pollux placement plan` shows whether a step would mend it"))
+		all = append(all, raise(alarms.Alarm{Code: alarms.RuleBroken, Guest: b.Guest}, "the placement rule of guest "+b.Guest+" is violated: "+b.Text, "`pollux placement plan` shows whether a move would fix it"))
 	}
 	return all
 }

@@ -16,6 +16,6 @@ func overdueReview(last *review.Review, now time.Time) []alarms.Alarm {
 	}
 	const form = "2006-01-02 15:04 UTC"
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.ReviewOverdue, Since: due.UTC()},
-		fmt.Sprintf("nobody has reviewed the events since %s; a review was due on %s", last.At.UTC().Format(form), due.UTC().Format(form)),
+		fmt.Sprintf("the events have not been reviewed since %s; a review was due on %s", last.At.UTC().Format(form), due.UTC().Format(form)),
 		"read `pollux events --since-last-review`, then record that with `pollux events reviewed`")}
 }

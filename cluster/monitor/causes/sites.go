@@ -12,14 +12,14 @@ import (
 // sites are the alarms about copies at other sites, and about those of other sites here.
 func sites(all []site.Status) (found []alarms.Alarm) {
 	for _, t := range all {
-		where, remedy := "at the site "+t.Name, "`pollux site list` and `pollux backup list` show what is in the way"
+		where, remedy := "at the site "+t.Name, "`pollux site list` and `pollux backup list` show the cause"
 		if t.From != nil {
-			where, remedy = "from the site "+t.Name, "`pollux site list` there shows what is in the way"
+			where, remedy = "from the site "+t.Name, "`pollux site list` there shows the cause"
 		}
 		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.TakenOver }) {
 			found = append(found, raise(alarms.Alarm{Code: alarms.SiteTakenOver, Subject: t.Name},
 				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice; those that are not running do not boot here", t.Name),
-				fmt.Sprintf("stop them at one of the sites with `pollux guest stop`, including those that wait to boot, then order `pollux site remove %s`", plain.Shell(t.Name))))
+				fmt.Sprintf("stop them at one of the sites with `pollux guest stop`, including those waiting to boot, then run `pollux site remove %s`", plain.Shell(t.Name))))
 			continue
 		}
 		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.Unchecked }) {
@@ -34,9 +34,9 @@ func sites(all []site.Status) (found []alarms.Alarm) {
 			if !c.Overdue {
 				continue
 			}
-			text := fmt.Sprintf("there is no whole copy of guest %s %s", c.Guest, where)
+			text := fmt.Sprintf("there is no complete copy of guest %s %s", c.Guest, where)
 			if !c.Time.IsZero() {
-				text = fmt.Sprintf("the newest copy of guest %s %s is of %s", c.Guest, where, c.Time.UTC().Format("2006-01-02 15:04 UTC"))
+				text = fmt.Sprintf("the newest copy of guest %s %s is from %s", c.Guest, where, c.Time.UTC().Format("2006-01-02 15:04 UTC"))
 			}
 			if c.Error != "" {
 				text += ": " + plain.Text(c.Error)

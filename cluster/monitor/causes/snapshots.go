@@ -19,15 +19,15 @@ func missedSnapshot(g *picture.Guest) []alarms.Alarm {
 	if s == nil || !s.Missed {
 		return nil
 	}
-	text := fmt.Sprintf("guest %s does not get the snapshots of its schedule", g.Guest)
+	text := fmt.Sprintf("guest %s is missing scheduled snapshots", g.Guest)
 	if !s.Last.IsZero() {
-		text += ", and the last one is of " + s.Last.UTC().Format("2006-01-02 15:04 UTC")
+		text += ", and the last one is from " + s.Last.UTC().Format("2006-01-02 15:04 UTC")
 	}
 	if f := s.Failure; f != nil {
 		text += fmt.Sprintf("; on %s: %s", f.Host, plain.Text(f.Error))
 	}
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.SnapshotMissed, Guest: g.Guest}, text,
-		fmt.Sprintf("remove the cause; `pollux guest snapshot list %s` says when it is tried again", plain.Shell(g.Guest)))}
+		fmt.Sprintf("fix the cause; `pollux guest snapshot list %s` shows the next attempt", plain.Shell(g.Guest)))}
 }
 
 // snapshotRoom tells of hosts on which snapshots, with the next ones of the schedules, leave less than twice what belongs to the guests. That is before
@@ -53,11 +53,11 @@ func snapshotRoom(hosts map[string]peers.HostInfo, guests []picture.Guest) (foun
 		if state.FreeBytes >= next[name]+2*hostinfo.Spared(state.TotalBytes) {
 			continue
 		}
-		text := fmt.Sprintf("snapshots take %.1f GiB on %s, where %.1f GiB are left", float64(taken)/(1<<30), name, float64(state.FreeBytes)/(1<<30))
+		text := fmt.Sprintf("snapshots use %.1f GiB on %s, where %.1f GiB are left", float64(taken)/(1<<30), name, float64(state.FreeBytes)/(1<<30))
 		if next[name] > 0 {
 			text += fmt.Sprintf(", and the next scheduled ones need about %.1f GiB", float64(next[name])/(1<<30))
 		}
-		found = append(found, raise(alarms.Alarm{Code: alarms.SnapshotsFill, Host: name}, text, "delete snapshots, have schedules keep fewer, or enlarge the file system"))
+		found = append(found, raise(alarms.Alarm{Code: alarms.SnapshotsFill, Host: name}, text, "delete snapshots, shorten their retention, or enlarge the file system"))
 	}
 	return found
 }

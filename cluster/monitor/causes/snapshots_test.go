@@ -19,7 +19,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 		says        string
 	}{
 		{10, 20, nil, ""},
-		{9, 20, nil, "snapshots take 20.0 GiB on a, where 9.0 GiB are left:"},
+		{9, 20, nil, "snapshots use 20.0 GiB on a, where 9.0 GiB are left:"},
 		{1, 0, nil, ""},
 		{30, 20, &snapshotplan.Status{}, ""},
 		{29, 20, &snapshotplan.Status{}, "the next scheduled ones need about 20.0 GiB"},

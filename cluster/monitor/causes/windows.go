@@ -15,12 +15,12 @@ func unbegun(p *picture.Picture) (all []alarms.Alarm) {
 		if w == nil || w.Trouble(p.Now) == "" {
 			continue
 		}
-		remedy := "do not switch it off. Mend that while its window lasts"
+		remedy := "do not switch it off. Fix the cause before the window ends"
 		if !p.Now.Before(w.Until) {
-			remedy = "plan it anew"
+			remedy = "schedule it again"
 		}
-		text := fmt.Sprintf("the maintenance of %s %s has not begun: %s", m.Name, w.Span(), w.Trouble(p.Now))
-		remedy += fmt.Sprintf(", or call it off: `pollux host maintenance cancel %s`", plain.Shell(m.Name))
+		text := fmt.Sprintf("the maintenance of %s %s has not started: %s", m.Name, w.Span(), w.Trouble(p.Now))
+		remedy += fmt.Sprintf(", or cancel it: `pollux host maintenance cancel %s`", plain.Shell(m.Name))
 		all = append(all, raise(alarms.Alarm{Code: alarms.HostNotFreed, Host: m.Name, Since: w.From}, text, remedy).Joined("; "))
 	}
 	return all

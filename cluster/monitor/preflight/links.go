@@ -49,7 +49,7 @@ func (s *Preflight) CheckGauge(host string, link int) error {
 	case host == s.p.Config.Name:
 		return fmt.Errorf("%w: %s is this host", refusal.ErrRefused, host)
 	case link < 0 || link >= len(s.p.Config.ReplicationAddresses):
-		return fmt.Errorf("%w: link %d: %s has %d, from 0 on", refusal.ErrRefused, link, s.p.Config.Name, len(s.p.Config.ReplicationAddresses))
+		return fmt.Errorf("%w: link %d not found: %s has %d, numbered from 0", refusal.ErrRefused, link, s.p.Config.Name, len(s.p.Config.ReplicationAddresses))
 	}
 	return nil
 }
@@ -124,11 +124,11 @@ func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, 
 		return nil, &wire.RPCError{Status: http.StatusConflict, Code: "refused", Message: fmt.Sprintf(format, a...)}
 	}
 	if q.Link < 0 || q.Link >= len(s.p.Config.ReplicationAddresses) {
-		return refuse("%s has %d replication links, %s one more: give both as many replication_addresses, in the same order", s.p.Config.Name, len(s.p.Config.ReplicationAddresses), from.Name)
+		return refuse("%s has %d replication links, but %s has more: give both the same number of replication_addresses, in the same order", s.p.Config.Name, len(s.p.Config.ReplicationAddresses), from.Name)
 	}
 	if s.open.Add(1) > gaugesMax {
 		s.open.Add(-1)
-		return refuse("%s measures %d links at the moment: try again in a minute", s.p.Config.Name, gaugesMax)
+		return refuse("%s is already measuring %d links: try again in a minute", s.p.Config.Name, gaugesMax)
 	}
 	address := s.p.Config.ReplicationAddresses[q.Link]
 	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
@@ -156,7 +156,7 @@ func (s *Preflight) serve(l net.Listener, host string) {
 	})
 	defer stop()
 	config := s.p.Identity.ServerConfig(pki.ALPNGauge)
-	lobby.Receive(l, func(err error) { s.p.Log.Warn("accept on a link that is measured", zap.Error(err)) }, func(c net.Conn, leave func()) {
+	lobby.Receive(l, func(err error) { s.p.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
 		if !s.p.Tasks.Begin(func() {
 			if s.serveConn(ctx, tls.Server(c, config), host, leave) {
 				cancel()
@@ -186,7 +186,7 @@ func (s *Preflight) serveConn(ctx context.Context, c *tls.Conn, host string, lea
 		over, err = linkspeed.Serve(c)
 	}
 	if err != nil {
-		s.p.Log.Debug("a connection by which a link is measured", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		s.p.Log.Debug("link measurement connection", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
 	}
 	return over
 }

@@ -98,7 +98,7 @@ func (s *Preflight) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, e
 	var q surveyRequest
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, fmt.Errorf("read what is asked: %w", err)
+			return nil, fmt.Errorf("read the request: %w", err)
 		}
 	}
 	return s.own(ctx, q.Brief), nil
@@ -122,7 +122,7 @@ func (s *Preflight) ask(ctx context.Context, host, what string, in, out any) err
 	case err == nil || errors.As(err, &rpc):
 		return err
 	case m.Version != s.p.Version:
-		return fmt.Errorf("%w: %s runs version %s, this host %s: bring both to the same one (%w)", refusal.ErrUnreachable, host, m.Version, s.p.Version, err)
+		return fmt.Errorf("%w: %s runs version %s, this host %s: install the same version on both (%w)", refusal.ErrUnreachable, host, m.Version, s.p.Version, err)
 	}
 	return fmt.Errorf("%w: %w", refusal.ErrUnreachable, err)
 }

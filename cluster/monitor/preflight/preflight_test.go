@@ -48,12 +48,12 @@ func TestListenRefuses(t *testing.T) {
 			t.Errorf("link %d: %v, want %q", link, err, says)
 		}
 	}
-	refused(1, "a has 1 replication links, b one more")
+	refused(1, "a has 1 replication links, but b has more")
 	for range gaugesMax + 1 {
 		refused(0, "can't listen on its link 0") // each time: none of them has kept its place
 	}
 	s.open.Store(gaugesMax)
-	refused(0, "measures 16 links at the moment")
+	refused(0, "is already measuring 16 links")
 	if n := s.open.Load(); n != gaugesMax {
 		t.Errorf("%d links are measured after a refusal", n)
 	}

@@ -14,11 +14,11 @@ const gapsMax = 500
 
 // confinementNeeds are the measures of a confinement, with what a host needs for them.
 var confinementNeeds = []struct{ measure, need string }{
-	{link.OwnFiles, "let the daemon make mount namespaces: run it as root, without RestrictNamespaces= in its unit, and not in a container that forbids them"},
-	{link.OwnUser, "run the daemon as root of the host itself, or give its user namespace the numbers from dataplane.first_user on"},
+	{link.OwnFiles, "allow the daemon to create mount namespaces: run it as root, without RestrictNamespaces= in its unit, and not in a container that forbids them"},
+	{link.OwnUser, "run the daemon as the host's root user, or map the user IDs from dataplane.first_user up into its user namespace"},
 	{link.NoCapabilities, "run the daemon as root, with CAP_SETPCAP"},
 	{link.SystemCalls, "use a kernel with CONFIG_SECCOMP_FILTER, and no container that forbids seccomp(2)"},
-	{link.Limits, "give the daemon's unit no limits below those that its log names"},
+	{link.Limits, "raise the limits of the daemon's unit to the values in its log"},
 }
 
 // confinedInPart says that a guest's process could not be shut in as it should be, and what to do; "": it could, the configuration does not want
@@ -40,6 +40,7 @@ func confinedInPart(s link.Status, spared []string) string {
 	if strings.Contains(gaps, "built with cgo") {
 		needs = slices.Insert(needs, 0, "install a pollux that was built with CGO_ENABLED=0")
 	}
-	return fmt.Sprintf("the process of guest %s is confined only in part, and an attacker who breaks out of the guest can reach more of this host than intended: %s. For processes that start from then on: %s. Where this machine can't do it: without = [%s] under [dataplane] in its configuration",
+	return fmt.Sprintf("the process of guest %s is only partly sandboxed, so an attacker who escapes the guest can reach more of this host than intended: %s. "+
+		"To fix this for new processes: %s. If this host can't support it, set without = [%s] under [dataplane] in its configuration",
 		s.Guest, plain.Short(gaps, gapsMax), strings.Join(needs, "; "), strings.Join(missing, ", "))
 }

@@ -30,9 +30,9 @@ func strangersIn(cfg *config.Config) map[string]string {
 		switch {
 		case !ok:
 		case st.Uid != 0 && int(st.Uid) != os.Geteuid():
-			found[dir] = fmt.Sprintf("%s belongs to user %d, who can become root of this host through it: give it to root (`%s`), and look whether somebody has changed anything there", dir, st.Uid, plain.Shell("chown", "root", dir))
+			found[dir] = fmt.Sprintf("%s is owned by user %d, who can use it to become root on this host: change its owner to root (`%s`), and check it for modifications", dir, st.Uid, plain.Shell("chown", "root", dir))
 		case info.Mode().Perm()&0o002 != 0:
-			found[dir] = fmt.Sprintf("every user of this host may write to %s, and can become root through it: `%s`, or name another place in the configuration where that one is for everybody", dir, plain.Shell("chmod", "o-w", dir))
+			found[dir] = fmt.Sprintf("%s is world-writable, so any user of this host can become root through it: run `%s`, or configure another location if this one must be shared", dir, plain.Shell("chmod", "o-w", dir))
 		}
 	}
 	return found

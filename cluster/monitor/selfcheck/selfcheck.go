@@ -114,19 +114,19 @@ func (c *Check) look() []alarms.Trouble {
 		}
 	}
 	for file, took := range c.p.Pace.Slow(slowDisk) {
-		add(alarms.DiskSlow, file, fmt.Sprintf("the disk under %s is slow, a write took %v: guests go on, decisions and takeovers wait for it", file, took.Round(10*time.Millisecond)))
+		add(alarms.DiskSlow, file, fmt.Sprintf("the disk under %s is slow, a write took %v: guests keep running, but cluster decisions and failovers are delayed", file, took.Round(10*time.Millisecond)))
 	}
 	wrong, _ := c.permissions.Get()
 	for dir, text := range wrong.open {
 		add(alarms.FilesOpen, "who may write to "+dir, text)
 	}
 	for guest, why := range wrong.barred {
-		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s could not start here again, nor get another replica here: %s", guest, why))
+		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
 	}
 	add(alarms.FilesShort, "descriptors", watch.Descriptors())
 	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
 	if why := logging.Stderr().Trouble(); why != "" {
-		add(alarms.LogLost, "log", "this daemon's log is not kept: "+why+"; look at what its standard error leads to, journald most likely. Takeovers don't wait for it")
+		add(alarms.LogLost, "log", "this daemon's log can't be written: "+why+"; check where its standard error goes, usually journald. Failovers are not delayed")
 	}
 	for _, f := range c.p.Monitor.FileSystems() {
 		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // whoever is asked tells of that
@@ -138,7 +138,7 @@ func (c *Check) look() []alarms.Trouble {
 		add(alarms.PartlyConfined, "confinement of "+p.Guest, confinedInPart(said, c.p.Config.DataPlane.Without))
 		add(alarms.DiskSlow, "disks of "+p.Guest, diagnosis.SlowDisks(said))
 		if said.LogTrouble != "" {
-			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, is not kept: %s", p.Guest, p.LogPath(), said.LogTrouble))
+			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, can't be written: %s", p.Guest, p.LogPath(), said.LogTrouble))
 		}
 		add(alarms.GuestWaits, "room of "+p.Guest, diagnosis.NoRoom(said))
 	}

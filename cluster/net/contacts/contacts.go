@@ -117,17 +117,17 @@ func (b *Book) read(s pki.Signed) (Card, error) {
 		return c, err
 	}
 	if len(s.Body) > cardBytes {
-		return c, fmt.Errorf("the card of %s has %d bytes, at most %d are possible", who.Name, len(s.Body), cardBytes)
+		return c, fmt.Errorf("the contact record of %s has %d bytes; the limit is %d", who.Name, len(s.Body), cardBytes)
 	}
 	if err := json.Unmarshal(s.Body, &c); err != nil {
-		return c, fmt.Errorf("the card of %s: %w", who.Name, err)
+		return c, fmt.Errorf("the contact record of %s: %w", who.Name, err)
 	}
 	if c.Name != who.Name {
-		return c, fmt.Errorf("%s has signed a card of %q", who.Name, c.Name)
+		return c, fmt.Errorf("%s has signed a contact record of %q", who.Name, c.Name)
 	}
 	for _, address := range []string{c.ClusterAddress, c.GossipAddress} {
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return c, fmt.Errorf("the card of %s: %w", who.Name, err)
+			return c, fmt.Errorf("the contact record of %s: %w", who.Name, err)
 		}
 	}
 	return c, nil
@@ -148,7 +148,7 @@ func (b *Book) save() error {
 		err = durable.WriteFile(b.path, append(text, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the members' addresses: %w", err)
+		return fmt.Errorf("save the members' addresses: %w", err)
 	}
 	return nil
 }

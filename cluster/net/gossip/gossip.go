@@ -83,17 +83,17 @@ func Open(o Options) (*List, error) {
 	}
 	l := &List{o: o, known: map[string]Member{}}
 	if l.meta, err = json.Marshal(o.Meta); err != nil {
-		return nil, fmt.Errorf("encode what this member tells of itself: %w", err)
+		return nil, fmt.Errorf("encode this member's metadata: %w", err)
 	}
 	if len(l.meta) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("this member tells %d bytes of itself, at most %d are possible", len(l.meta), memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("this member's metadata has %d bytes; the limit is %d", len(l.meta), memberlist.MetaMaxSize)
 	}
 	c := memberlist.DefaultLANConfig()
 	c.Name = o.Name
 	c.BindAddr, c.BindPort = host, port
 	c.AdvertiseAddr, c.AdvertisePort = host, port
 	if l.ring, err = memberlist.NewKeyring(nil, o.Key); err != nil {
-		return nil, fmt.Errorf("the key of gossip: %w", err)
+		return nil, fmt.Errorf("the gossip key: %w", err)
 	}
 	c.Keyring = l.ring
 	c.EnableCompression = false // each message would be compressed, and few members have little to say; what others compress is understood

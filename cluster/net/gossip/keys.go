@@ -12,7 +12,7 @@ import (
 // Take has messages heard that are encrypted with one more key.
 func (l *List) Take(key []byte) error {
 	if err := l.ring.AddKey(key); err != nil {
-		return fmt.Errorf("take a key of gossip: %w", err)
+		return fmt.Errorf("add a gossip key: %w", err)
 	}
 	return nil
 }
@@ -20,7 +20,7 @@ func (l *List) Take(key []byte) error {
 // Use encrypts with a key that was taken.
 func (l *List) Use(key []byte) error {
 	if err := l.ring.UseKey(key); err != nil {
-		return fmt.Errorf("use a key of gossip: %w", err)
+		return fmt.Errorf("use a gossip key: %w", err)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func (l *List) Drop() error {
 	// From the end: the library moves what comes after a key that it removes, while others may read it.
 	for _, key := range slices.Backward(slices.Clone(l.ring.GetKeys())[1:]) {
 		if err := l.ring.RemoveKey(key); err != nil {
-			return fmt.Errorf("drop a key of gossip: %w", err)
+			return fmt.Errorf("remove a gossip key: %w", err)
 		}
 	}
 	return nil

@@ -64,7 +64,7 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 	defer func() {
 		conn.Close()
 		if err != nil {
-			err = fmt.Errorf("small packets and full ones arrive, and then it broke off: %w", err)
+			err = fmt.Errorf("small and full-size packets arrived, and then the connection failed: %w", err)
 		}
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()

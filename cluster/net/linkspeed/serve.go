@@ -43,7 +43,7 @@ func Serve(conn net.Conn) (over bool, err error) {
 		}
 		n := binary.LittleEndian.Uint32(order[1:])
 		if n > burstMost || order[0] == orderEcho && n > echoMost {
-			return false, fmt.Errorf("an order %q for %d bytes: more than any is for", order[0], n)
+			return false, fmt.Errorf("a request %q for %d bytes exceeds the limit", order[0], n)
 		}
 		var err error
 		switch order[0] {
@@ -61,7 +61,7 @@ func Serve(conn net.Conn) (over bool, err error) {
 		case orderEnd:
 			return true, nil
 		default:
-			err = fmt.Errorf("there is no order %q", order[0])
+			err = fmt.Errorf("unknown request %q", order[0])
 		}
 		if err != nil {
 			return false, err

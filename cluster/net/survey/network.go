@@ -50,7 +50,7 @@ func Ends(addresses []string) ([]hostinfo.Link, error) {
 		if i := slices.IndexFunc(list, func(a netlink.Addr) bool { return a.IP.String() == address }); i >= 0 {
 			card, err := netlink.LinkByIndex(list[i].LinkIndex)
 			if err != nil {
-				return nil, fmt.Errorf("look at the interface of %s: %w", address, err)
+				return nil, fmt.Errorf("inspect the interface of %s: %w", address, err)
 			}
 			l.Interface, l.MTU = card.Attrs().Name, card.Attrs().MTU
 			if mbps, err := strconv.Atoi(text(filepath.Join("/sys/class/net", l.Interface, "speed"))); err == nil && mbps > 0 {

@@ -31,7 +31,7 @@ func exchange(peer *http.Client, req *http.Request) response {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswerBytes+1))
 	if err != nil {
-		return response{err: fmt.Errorf("the answer broke off: %w", err)}
+		return response{err: fmt.Errorf("the response was interrupted: %w", err)}
 	}
 	return response{status: resp.StatusCode, body: body}
 }

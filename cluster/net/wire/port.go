@@ -131,7 +131,7 @@ func (p *Port) handshake(c net.Conn, leave func()) {
 	cancel()
 	leave()
 	if errors.Is(err, pki.ErrRevoked) {
-		p.log.Warn("a member was turned away", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		p.log.Warn("a member was rejected", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
 		c.Close()
 		return
 	}
@@ -150,7 +150,7 @@ func (p *Port) handshake(c net.Conn, leave func()) {
 		err = p.admits(peer)
 	}
 	if err != nil {
-		p.log.Warn("a member was turned away", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		p.log.Warn("a member was rejected", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
 		var told *RPCError
 		if errors.As(err, &told) && state.NegotiatedProtocol == pki.ALPNRPC {
 			p.tell(conn, told)

@@ -271,18 +271,18 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, kind ca
 		return fmt.Errorf("%s to %s: %w", name, at, err)
 	}
 	if len(r.body) > MaxAnswerBytes {
-		return fmt.Errorf("%s to %s: the answer has more than %d MiB", name, at, MaxAnswerBytes>>20)
+		return fmt.Errorf("%s to %s: the response has more than %d MiB", name, at, MaxAnswerBytes>>20)
 	}
 	if r.status != http.StatusOK {
 		e := &RPCError{}
 		if json.Unmarshal(r.body, e) != nil || e.Code == "" {
-			return fmt.Errorf("%s to %s: answered %d %s", name, at, r.status, http.StatusText(r.status))
+			return fmt.Errorf("%s to %s: returned %d %s", name, at, r.status, http.StatusText(r.status))
 		}
 		e.Status = r.status
 		return e
 	}
 	if err := json.Unmarshal(r.body, out); err != nil {
-		return fmt.Errorf("%s to %s: decode the answer: %w", name, at, err)
+		return fmt.Errorf("%s to %s: decode the response: %w", name, at, err)
 	}
 	return nil
 }

@@ -50,14 +50,15 @@ func (c *Condition) Troubles(ctx context.Context) (seen []alarms.Trouble) {
 		seen = append(seen, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
 	}
 	if err := c.events.Unwritable(); err != nil {
-		add(alarms.EventLogStopped, "event log", "the event log can't be written: guests go on and are taken over, but orders given to this member are refused (%v)", err)
+		add(alarms.EventLogStopped, "event log", "the event log can't be written: guests keep running and can fail over, but this member refuses operations (%v)", err)
 	}
 	if was := c.damaged.Load(); was != nil && time.Since(was.found) <= damageStays {
-		add(alarms.EventLogChanged, "event log changed", "the event log is not as it was written (%s): `%s` tells more. Keep the file as it is and compare it with a backup",
+		add(alarms.EventLogChanged, "event log changed", "the event log was modified (%s): see `%s`. Keep the file as it is and compare it with a backup",
 			plain.Text(was.what), plain.Shell("pollux", "events", "verify", c.path))
 	}
 	if what := c.events.Taken(); what != "" {
-		add(alarms.EventLogTaken, "event log taken", "somebody has taken the event log away, and it goes on behind that (%s): leave %s out of logrotate and the like, [events] in the configuration bounds it", what, c.path)
+		add(alarms.EventLogTaken, "event log taken", "the event log was moved or truncated by another program, and continues after the gap (%s): exclude %s from logrotate and similar tools; "+
+			"[events] in the configuration limits its size", what, c.path)
 	}
 	return seen
 }

@@ -88,7 +88,7 @@ func (r *Recorder) Run(ctx context.Context, to *audit.Log, late []audit.Event) {
 		case <-t.C:
 			write()
 			if err := to.Settle(ctx); err != nil && ctx.Err() == nil {
-				r.log.Error("sum up in the event log what has come again and again", zap.Error(err))
+				r.log.Error("summarize repeated events in the event log", zap.Error(err))
 			}
 		case <-ctx.Done():
 			for {

@@ -18,11 +18,11 @@ var reason = regexp.MustCompile(`AcceptSecurityContext error, data ([0-9a-fA-F]+
 var reasons = map[string]string{
 	"530": "your account may not log in at this time",
 	"531": "your account may not log in from this machine: the directory limits it to certain workstations",
-	"532": "your password has expired. Change it where you log in to your computer, and come back",
+	"532": "your password has expired. Change it on your workstation, and try again",
 	"533": "your account is disabled",
 	"701": "your account has expired",
-	"773": "you have to change your password first. Do so where you log in to your computer, and come back",
-	"775": "your account is locked after too many wrong passwords. It opens again after a while, or an administrator of the directory unlocks it",
+	"773": "you must change your password first. Do so on your workstation, and try again",
+	"775": "your account is locked after too many wrong passwords. Wait, or ask a directory administrator to unlock it",
 }
 
 // closed says why a directory does not take a password for a reason of the account's; "": it does not say so.

@@ -28,9 +28,9 @@ var (
 	// ErrManyGroups says that nobody can tell which groups somebody is in.
 	ErrManyGroups = errors.New("your groups are not known")
 	// ErrAccount says that the directory knows somebody, and lets him in no more, or not now.
-	ErrAccount = errors.New("the directory does not let you log in")
+	ErrAccount = errors.New("the directory denied the login")
 	// ErrAway says that the directory or the provider can't be asked.
-	ErrAway = errors.New("can't be asked now; users with a password of Pollux's own can log in")
+	ErrAway = errors.New("is unavailable; users with a local Pollux password can still log in")
 )
 
 // askTime bounds each question to a server.
@@ -64,7 +64,7 @@ func (d *Directory) Prove(ctx context.Context, name, password string) (access.Us
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject), err == nil && len(found.Entries) == 0:
 		return access.User{}, ErrRefused
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded), err == nil && len(found.Entries) > 1:
-		return access.User{}, fmt.Errorf("the directory has several users %q: login.ldap.user_filter has to find one", name)
+		return access.User{}, fmt.Errorf("the directory has several users %q: login.ldap.user_filter must match exactly one", name)
 	case err != nil:
 		return access.User{}, fmt.Errorf("the directory %w: search for the user: %w", ErrAway, err)
 	}
@@ -149,7 +149,7 @@ func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
 		conn, err := open(ctx, text, roots)
 		if err == nil && d.c.BindDN != "" {
 			if err = conn.Bind(d.c.BindDN, password); err != nil {
-				err = errors.Join(fmt.Errorf("%s does not let %s in: %w", text, d.c.BindDN, err), conn.Close())
+				err = errors.Join(fmt.Errorf("%s rejects the bind as %s: %w", text, d.c.BindDN, err), conn.Close())
 			}
 		}
 		if err == nil {
@@ -197,7 +197,7 @@ func trusted(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(b) {
-		return nil, fmt.Errorf("%s has no certificate in the form of PEM", path)
+		return nil, fmt.Errorf("%s has no certificate in PEM format", path)
 	}
 	return pool, nil
 }

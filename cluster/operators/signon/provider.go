@@ -52,7 +52,7 @@ type Pending struct {
 }
 
 // ErrNotBegun says that a browser comes back from a login that it has not begun here.
-var ErrNotBegun = fmt.Errorf("%w: this is not the login that was begun here; begin again", ErrRefused)
+var ErrNotBegun = fmt.Errorf("%w: this login was not started here; start again", ErrRefused)
 
 // Began reports that a provider's answer belongs to this login.
 func (w Pending) Began(state string) bool {
@@ -80,19 +80,19 @@ func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, co
 	}
 	tokens, err := o.Exchange(ctx, code, oauth2.VerifierOption(w.Verifier))
 	if err != nil {
-		return access.User{}, fmt.Errorf("the provider of single sign-on has not confirmed the login: %w", err)
+		return access.User{}, fmt.Errorf("the single sign-on provider has not confirmed the login: %w", err)
 	}
 	raw, _ := tokens.Extra("id_token").(string)
 	token, err := provider.VerifierContext(ctx, &oidc.Config{ClientID: p.c.ClientID}).Verify(ctx, raw)
 	if err != nil {
-		return access.User{}, fmt.Errorf("the provider of single sign-on has not confirmed the login: %w", err)
+		return access.User{}, fmt.Errorf("the single sign-on provider has not confirmed the login: %w", err)
 	}
 	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(w.Nonce)) != 1 {
-		return access.User{}, fmt.Errorf("%w: the provider's answer belongs to another login; begin again", ErrRefused)
+		return access.User{}, fmt.Errorf("%w: the provider's response belongs to another login; start again", ErrRefused)
 	}
 	claims := map[string]any{}
 	if err := token.Claims(&claims); err != nil {
-		return access.User{}, fmt.Errorf("read what the provider says of the user: %w", err)
+		return access.User{}, fmt.Errorf("read the user's claims: %w", err)
 	}
 	if claims[p.c.NameClaim] == nil || claims[p.c.RolesClaim] == nil {
 		// Many providers say these only where they are asked once more. The library does not compare whom both answers are about.
@@ -100,7 +100,7 @@ func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, co
 		if err == nil && more.Subject == token.Subject {
 			said := map[string]any{}
 			if err := more.Claims(&said); err != nil {
-				return access.User{}, fmt.Errorf("read what the provider says of the user: %w", err)
+				return access.User{}, fmt.Errorf("read the user's claims: %w", err)
 			}
 			maps.Copy(said, claims)
 			claims = said
@@ -115,7 +115,7 @@ func (p *Provider) user(claims map[string]any) (access.User, error) {
 	// Many providers name users by an address of mail. Its whole text counts: jane is somebody else in another domain.
 	name := strings.ReplaceAll(strings.ToLower(text), "@", "_")
 	if !access.ValidName(name) {
-		return access.User{}, fmt.Errorf("the provider's claim %s is %q, which can't be a user's name here; login.oidc.name_claim chooses another claim", p.c.NameClaim, text)
+		return access.User{}, fmt.Errorf("the provider's claim %s is %q, which is not a valid user name; login.oidc.name_claim selects another claim", p.c.NameClaim, text)
 	}
 	var groups []string
 	switch v := claims[p.c.RolesClaim].(type) {
@@ -129,7 +129,9 @@ func (p *Provider) user(claims map[string]any) (access.User, error) {
 		}
 	}
 	if len(groups) == 0 && leftOut(claims, p.c.RolesClaim) {
-		return access.User{}, fmt.Errorf("%w: you are in more groups than the provider puts into a login, and so it names none. Its administrator can have it name only those that are assigned to Pollux (Entra ID: Token configuration, groups claim, \"Groups assigned to the application\"), or use app roles with login.oidc.roles_claim = \"roles\"", ErrManyGroups)
+		return access.User{}, fmt.Errorf("%w: you are in more groups than the provider includes in a token, so it sends none. "+
+			"Its administrator can limit the claim to groups assigned to Pollux (Entra ID: "+
+			"Token configuration, groups claim, \"Groups assigned to the application\"), or use app roles with login.oidc.roles_claim = \"roles\"", ErrManyGroups)
 	}
 	role, ok := best(p.c.Roles, func(group string) bool {
 		// Keycloak names groups by their paths, unless it is told otherwise. The path of a group below another one has a further slash.
@@ -173,7 +175,7 @@ func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.
 		// The library keeps the context for later questions about keys.
 		known, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), client), p.c.Issuer)
 		if err != nil && p.known == nil {
-			return nil, nil, nil, errors.Join(fmt.Errorf("the provider of single sign-on %w", ErrAway), err)
+			return nil, nil, nil, errors.Join(fmt.Errorf("the single sign-on provider %w", ErrAway), err)
 		}
 		if err == nil {
 			p.known, p.at = known, time.Now()

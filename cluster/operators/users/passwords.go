@@ -62,7 +62,7 @@ func (s *Users) AddWithPassword(ctx context.Context, name string, role access.Ro
 	}
 	_, d, _ := s.login(u)
 	if err := s.post(ctx, d, logins.New(u, password, logins.UsualCost, time.Now()), operator); err != nil {
-		return u, fmt.Errorf("the user is there, and has no password yet; `pollux user password` sets one: %w", err)
+		return u, fmt.Errorf("the user was created without a password; `pollux user password` sets one: %w", err)
 	}
 	return u, nil
 }
@@ -118,7 +118,7 @@ func (s *Users) CheckCodes(name string) (access.User, error) {
 }
 
 func noPassword(name string) error {
-	return fmt.Errorf("%w: user %q has no password, and one-time codes are asked for beside one", refusal.ErrRefused, name)
+	return fmt.Errorf("%w: user %q has no password, which one-time codes require", refusal.ErrRefused, name)
 }
 
 // SetCodes has a user be asked for one-time codes, which follow from a new secret; or, where off says so, for none any more.
@@ -158,7 +158,7 @@ func (s *Users) post(ctx context.Context, old board.Document, l logins.Login, op
 // this member can't tell.
 func (s *Users) Prove(ctx context.Context, name, password, code string) (access.User, access.Signer, error) {
 	if !s.node.Current() {
-		return access.User{}, nil, fmt.Errorf("%w: this daemon has not heard from the cluster since its start and does not know the users", consensus.ErrNoQuorum)
+		return access.User{}, nil, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
 	}
 	u, known := s.user(name)
 	l, _, has := s.login(u)

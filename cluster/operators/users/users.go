@@ -45,7 +45,7 @@ func (s *Users) Who(token string) (access.User, error) {
 		return access.User{}, err
 	}
 	if !s.node.Current() {
-		return access.User{}, fmt.Errorf("%w: this daemon has not heard from the cluster since its start and does not know the users", consensus.ErrNoQuorum)
+		return access.User{}, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
 	}
 	return s.node.Who(t)
 }
@@ -65,7 +65,7 @@ func (s *Users) ProveToken(token string) (access.User, access.Signer, error) {
 		return u, nil, err
 	}
 	if _, err := s.node.SignedBy(purposeLogin, t.Sign(purposeLogin, nil)); err != nil {
-		return u, nil, fmt.Errorf("%w: this token was created by an earlier version and can't begin a session: an administrator renews it with `pollux user renew %s`", refusal.ErrRefused, plain.Shell(u.Name))
+		return u, nil, fmt.Errorf("%w: this token was created by an earlier version and can't start a session: an administrator can renew it with `pollux user renew %s`", refusal.ErrRefused, plain.Shell(u.Name))
 	}
 	return u, t, nil
 }
@@ -73,7 +73,7 @@ func (s *Users) ProveToken(token string) (access.User, access.Signer, error) {
 // Session opens the session that a user shows, and finds the user. Its errors are those of Who, with sessions.ErrSession and sessions.ErrEnded.
 func (s *Users) Session(shown string) (*sessions.Session, access.User, error) {
 	if !s.node.Current() {
-		return nil, access.User{}, fmt.Errorf("%w: this daemon has not heard from the cluster since its start and does not know the users", consensus.ErrNoQuorum)
+		return nil, access.User{}, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
 	}
 	session, u, err := s.node.Session(shown)
 	switch {
@@ -99,9 +99,9 @@ func (s *Users) checkExpires(expires time.Time) error {
 	case expires.IsZero():
 		return nil
 	case left <= 0:
-		return fmt.Errorf("%w: a token that ends on %s has ended already", refusal.ErrRefused, expires.UTC().Format(time.DateTime))
+		return fmt.Errorf("%w: the token's expiry date, %s, is in the past", refusal.ErrRefused, expires.UTC().Format(time.DateTime))
 	case left > tokenTimeMax:
-		return fmt.Errorf("%w: a token that ends ends within 100 years, not on %s", refusal.ErrRefused, expires.UTC().Format(time.DateTime))
+		return fmt.Errorf("%w: a token must expire within 100 years, not on %s", refusal.ErrRefused, expires.UTC().Format(time.DateTime))
 	}
 	return s.node.CheckLevel(lifeLevel)
 }
@@ -115,10 +115,10 @@ func (s *Users) CheckAdd(name string, role access.Role, expires time.Time) error
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	if !role.Valid() {
-		return fmt.Errorf("%w: there is no role %q; there are %v", refusal.ErrRefused, role, access.Roles)
+		return fmt.Errorf("%w: unknown role %q; the roles are %v", refusal.ErrRefused, role, access.Roles)
 	}
 	if u, ok := s.user(name); ok {
-		return fmt.Errorf("%w: there is a user %q already (%s); remove it first, or give it a new token: `pollux user renew %s`", refusal.ErrRefused, name, u.Role, plain.Shell(name))
+		return fmt.Errorf("%w: user %q already exists (%s); remove it first, or give it a new token: `pollux user renew %s`", refusal.ErrRefused, name, u.Role, plain.Shell(name))
 	}
 	return s.checkExpires(expires)
 }
@@ -155,7 +155,7 @@ func (s *Users) Add(ctx context.Context, name string, role access.Role, expires 
 func (s *Users) CheckRenew(name string, expires time.Time, overlap time.Duration) (access.User, error) {
 	u, err := s.CheckRemove(name)
 	if err == nil && (overlap < 0 || overlap > OverlapMax) {
-		err = fmt.Errorf("%w: the token that is replaced stays good for 0 to %d days, not for %v", refusal.ErrRefused, OverlapMax/(24*time.Hour), overlap)
+		err = fmt.Errorf("%w: the old token can stay valid for 0 to %d days, not for %v", refusal.ErrRefused, OverlapMax/(24*time.Hour), overlap)
 	}
 	if err == nil {
 		err = s.node.CheckLevel(lifeLevel)

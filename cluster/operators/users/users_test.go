@@ -43,7 +43,7 @@ func TestUsersComeAndGo(t *testing.T) {
 	for what, err := range map[string]error{
 		"a user twice":           s.CheckAdd("ada", access.Viewer, never),
 		"a bad name":             s.CheckAdd("a b", access.Viewer, never),
-		"no role":                s.CheckAdd("bob", "king", never),
+		"unknown role":           s.CheckAdd("bob", "king", never),
 		"a token that has ended": s.CheckAdd("bob", access.Viewer, time.Now().Add(-time.Hour)),
 		"a token for ages":       s.CheckAdd("bob", access.Viewer, time.Now().Add(2*tokenTimeMax)),
 		"a renewal of nobody":    errorOf(s.CheckRenew("bob", never, 0)),

@@ -56,7 +56,7 @@ func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, er
 	select {
 	case turn <- struct{}{}:
 	case <-ctx.Done():
-		return none, fmt.Errorf("read the record of guests: the disk is busy with an earlier question: %w", ctx.Err())
+		return none, fmt.Errorf("read the availability history: the disk is busy with an earlier query: %w", ctx.Err())
 	}
 	type result struct {
 		value T
@@ -72,7 +72,7 @@ func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, er
 	case r := <-found:
 		return r.value, r.err
 	case <-ctx.Done():
-		return none, fmt.Errorf("read the record of guests: %w", ctx.Err())
+		return none, fmt.Errorf("read the availability history: %w", ctx.Err())
 	}
 }
 
@@ -80,7 +80,7 @@ func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, er
 func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q question
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -102,7 +102,7 @@ func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any
 		return nil, err
 	}
 	if packed.Len() > packedMax {
-		return nil, fmt.Errorf("the record of guests has %d MiB for that time, which is too much for an answer", len(lines)>>20)
+		return nil, fmt.Errorf("the availability history has %d MiB for that period, which exceeds the response limit", len(lines)>>20)
 	}
 	return answer{Member: c.Host, Until: until, Packed: packed.Bytes()}, nil
 }
@@ -137,7 +137,7 @@ func (c *Availability) History(ctx context.Context, from, to time.Time, guest st
 	case c.answers.turn <- struct{}{}:
 		defer func() { <-c.answers.turn }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("ask the members what they saw: %w", ctx.Err())
+		return nil, fmt.Errorf("query the members' availability history: %w", ctx.Err())
 	}
 	// Who asks for the time up to now asks for the same a moment later.
 	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest)
@@ -185,7 +185,7 @@ func (c *Availability) ask(ctx context.Context, q question) (*coverage.History, 
 	lines, err := c.own(ctx, q)
 	wg.Wait()
 	if err := asker.Err(); err != nil { // members were given up on too early, and others would get what is missing
-		return nil, fmt.Errorf("ask the members what they saw: %w", err)
+		return nil, fmt.Errorf("query the members' availability history: %w", err)
 	}
 	if err != nil && len(records) == 0 {
 		return nil, err

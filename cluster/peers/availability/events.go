@@ -33,7 +33,7 @@ type eventsQuestion struct {
 func (c *Availability) AnswerEvents(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q eventsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()

@@ -88,7 +88,7 @@ func (c *Availability) fromCopies(ctx context.Context, q question) ([]coverage.R
 				f.Close()
 			}
 			if err != nil {
-				return nil, fmt.Errorf("%s can't read its copy of %s; ask another member: %w", c.Host, l.Name, err)
+				return nil, fmt.Errorf("%s can't read its copy of %s; try another member: %w", c.Host, l.Name, err)
 			}
 			records = append(records, r)
 		}

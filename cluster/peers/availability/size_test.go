@@ -19,7 +19,7 @@ func TestAMonthOfAThousandGuests(t *testing.T) {
 			for i := range 10_000 {
 				state, text := coverage.Protected, ""
 				if i/1000%2 == 1 {
-					state, text = coverage.Unprotected, "the daemon of b, which holds the guest's replica, does not answer"
+					state, text = coverage.Unprotected, "the daemon of b, which holds the guest's replica, is not responding"
 				}
 				all = append(all, coverage.Entry{Look: &coverage.Look{
 					At: start.Add(time.Duration(i) * time.Millisecond * 1234), Guest: fmt.Sprintf("guest-%d", i%1000), State: state, Code: "host-silent", Host: "b", Text: text, Primary: "a", Replica: "b", Sight: 2,

@@ -62,7 +62,7 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 	names, err := s.segments()
 	for _, name := range slices.Backward(names) {
 		if data, err = os.ReadFile(filepath.Join(s.dir, name)); err != nil {
-			return last, fmt.Errorf("read the record of guests: %w", err)
+			return last, fmt.Errorf("read the availability history: %w", err)
 		}
 		first, end := ends(data)
 		if name <= now.UTC().Format(segment) {
@@ -114,7 +114,7 @@ func (s *store) seen(at time.Time) error {
 		return nil
 	}
 	if err := s.f.Sync(); err != nil {
-		return fmt.Errorf("write the record of guests: %w", err)
+		return fmt.Errorf("write the availability history: %w", err)
 	}
 	data, err := json.Marshal(beat{at})
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *store) open(at time.Time) (fresh bool, err error) {
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return false, fmt.Errorf("open the record of guests: %w", err)
+		return false, fmt.Errorf("open the availability history: %w", err)
 	}
 	data, err := os.ReadFile(path)
 	if err == nil {
@@ -150,7 +150,7 @@ func (s *store) open(at time.Time) (fresh bool, err error) {
 		err = durable.SyncDir(s.dir)
 	}
 	if err != nil {
-		return false, errors.Join(fmt.Errorf("open the record of guests: %w", err), f.Close())
+		return false, errors.Join(fmt.Errorf("open the availability history: %w", err), f.Close())
 	}
 	s.f, s.full = f, false
 	return true, s.trim()
@@ -164,7 +164,7 @@ func (s *store) trim() error {
 	}
 	for len(names) > MonthsKept {
 		if err := os.Remove(filepath.Join(s.dir, names[0])); err != nil {
-			return fmt.Errorf("delete the oldest record of guests: %w", err)
+			return fmt.Errorf("delete the oldest availability history: %w", err)
 		}
 		names = names[1:]
 	}
@@ -187,7 +187,7 @@ func (s *store) segments() ([]string, error) {
 }
 
 // errFull says that a month has had more changes than are kept.
-var errFull = fmt.Errorf("the record of guests has %d MiB this month, which is the most that is kept: what comes counts as not seen", segmentMax>>20)
+var errFull = fmt.Errorf("the availability history has reached its limit of %d MiB this month: the rest counts as unknown", segmentMax>>20)
 
 // write appends entries at a time. A file that is full ends with a line that says so.
 func (s *store) write(entries []coverage.Entry, at time.Time) error {
@@ -214,7 +214,7 @@ func encode(entries []coverage.Entry) ([]byte, error) {
 	e.SetEscapeHTML(false)
 	for _, one := range entries {
 		if err := e.Encode(one); err != nil {
-			return nil, fmt.Errorf("write the record of guests: %w", err)
+			return nil, fmt.Errorf("write the availability history: %w", err)
 		}
 	}
 	return b.Bytes(), nil
@@ -223,7 +223,7 @@ func encode(entries []coverage.Entry) ([]byte, error) {
 func (s *store) append(b []byte) error {
 	if _, err := s.f.WriteAt(b, s.size); err != nil {
 		// The next lines may be shorter than the part that was written.
-		return errors.Join(fmt.Errorf("write the record of guests: %w", err), s.f.Truncate(s.size))
+		return errors.Join(fmt.Errorf("write the availability history: %w", err), s.f.Truncate(s.size))
 	}
 	s.size += int64(len(b))
 	return nil
@@ -242,7 +242,7 @@ func (s *store) close() {
 func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 	names, err := s.segments()
 	if err != nil {
-		return nil, fmt.Errorf("read the record of guests: %w", err)
+		return nil, fmt.Errorf("read the availability history: %w", err)
 	}
 	want, err := json.Marshal(guest)
 	if err != nil {
@@ -264,7 +264,7 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 			continue // it was deleted just now
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read the record of guests: %w", err)
+			return nil, fmt.Errorf("read the availability history: %w", err)
 		}
 		data = data[:bytes.LastIndexByte(data, '\n')+1]
 		if first, _ := ends(data); before != "" && len(first) > 0 && first[0].Away != nil && first[0].Away.From.UTC().Format(segment) < name {
@@ -289,7 +289,7 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
 	data, err := os.ReadFile(filepath.Join(s.dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read the record of guests: %w", err)
+		return fmt.Errorf("read the availability history: %w", err)
 	}
 	last := map[string]coverage.Entry{}
 	for _, e := range parse(data) {

@@ -20,7 +20,7 @@ func (c *Availability) write() {
 		switch {
 		case err != nil && err.Error() != told:
 			told = err.Error()
-			c.Log.Warn("for how long guests are protected can't be recorded", zap.Error(err))
+			c.Log.Warn("the availability history can't be written", zap.Error(err))
 		case err == nil:
 			told = ""
 		}

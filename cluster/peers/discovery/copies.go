@@ -101,7 +101,7 @@ func (f *Discovery) hasMoved(who pki.Peer, from, to string) {
 	f.p.Tasks.Begin(func() {
 		defer f.copies.end(who.Name)
 		for f.answersAt(who.Name, from) && f.answersAt(who.Name, to) {
-			f.copies.note(who.Name, fmt.Sprintf("%s runs twice, at %s and at %s: this machine was copied, and both vote. Switch the copy off and restart the daemon of the other; the copy can join under a name of its own", who.Name, from, to))
+			f.copies.note(who.Name, fmt.Sprintf("%s is running twice, at %s and at %s: it was cloned, and both vote. Switch off the clone and restart the original's daemon; the clone can join under its own name", who.Name, from, to))
 			throttle.Sleep(f.p.Tasks.Context(), copyEvery)
 		}
 	})

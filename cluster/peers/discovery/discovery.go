@@ -135,7 +135,7 @@ func (f *Discovery) remember(members []pki.Seed) {
 		names[i] = m.Name
 	}
 	if err := f.p.Book.Keep(names); err != nil {
-		f.p.Log.Warn("forget the addresses of members that are gone", zap.Error(err))
+		f.p.Log.Warn("delete the addresses of removed members", zap.Error(err))
 	}
 	f.mu.Lock()
 	same := len(members) == 0 || slices.Equal(members, f.p.Cluster.Seeds)
@@ -144,7 +144,7 @@ func (f *Discovery) remember(members []pki.Seed) {
 		return
 	}
 	if err := f.Keep(func(c *pki.Cluster) { c.Seeds = members }); err != nil {
-		f.p.Log.Warn("remember the members", zap.Error(err))
+		f.p.Log.Warn("save the member list", zap.Error(err))
 	}
 }
 

@@ -70,7 +70,7 @@ func (f *Discovery) missing(met map[string]uint64) (names []string) {
 func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 	q, err := f.p.Book.Ask()
 	if err != nil {
-		f.p.Log.Error("tell the other members this one's addresses", zap.Error(err))
+		f.p.Log.Error("announce this member's addresses", zap.Error(err))
 		return false
 	}
 	number, helpers := f.p.Book.Number(), meetHelpers
@@ -88,7 +88,7 @@ func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 		// Until level 2: a member may have no answer. It finds this one by Raft's log.
 		fresh, err := f.p.Book.Learn(a)
 		if err != nil {
-			f.p.Log.Debug("addresses that are no good", zap.String("from", address), zap.Error(err))
+			f.p.Log.Debug("invalid addresses", zap.String("from", address), zap.Error(err))
 		}
 		mu.Lock()
 		defer mu.Unlock()

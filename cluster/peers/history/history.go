@@ -73,7 +73,7 @@ func New(p Parts) *History {
 func (h *History) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q question
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	q.Newest = min(q.Newest, NewestMax)
 	ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -167,7 +167,7 @@ func (h *History) streams(ctx context.Context, member string, patience time.Dura
 	return all
 }
 
-var errAway = errors.New("it does not answer")
+var errAway = errors.New("it is not responding")
 
 func (h *History) ask(ctx context.Context, m Member, q question, patience time.Duration) (p page, err error) {
 	if !m.Alive {
@@ -187,7 +187,7 @@ func (h *History) ask(ctx context.Context, m Member, q question, patience time.D
 	case errors.Is(err, context.Canceled), errors.Is(err, wire.ErrNotSent):
 		return p, errAway
 	case errors.Is(err, context.DeadlineExceeded):
-		return p, fmt.Errorf("it took more than %v to answer", patience)
+		return p, fmt.Errorf("it did not respond within %v", patience)
 	case err != nil && m.Older:
 		return p, errors.New("it runs an earlier version, which shows its events only to `pollux events` on that machine")
 	case err != nil:

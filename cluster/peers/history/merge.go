@@ -78,7 +78,7 @@ func (s *stream) advance(ctx context.Context) {
 		return
 	case e.Host != s.member && !s.foreign:
 		s.foreign = true
-		s.damaged = append(s.damaged, fmt.Sprintf("event %d says that it is of %q", e.Seq, e.Host))
+		s.damaged = append(s.damaged, fmt.Sprintf("event %d claims to be from %q", e.Seq, e.Host))
 	}
 	s.line, s.event, s.page.Lines, s.q.After = line, e, s.page.Lines[1:], e.Seq
 }

@@ -74,7 +74,7 @@ func (s *Selection) sieve() (sieve, error) {
 	topic, known := words.TopicNamed(s.Topic)
 	switch {
 	case s.Topic != "" && !known:
-		return v, fmt.Errorf("this version knows no topic %q", s.Topic)
+		return v, fmt.Errorf("this version does not support the topic %q", s.Topic)
 	case len(topic.Kinds) > 0 && len(s.Kinds) > 0:
 		v.query.Kinds = slices.DeleteFunc(slices.Clone(topic.Kinds), func(k audit.Kind) bool { return !slices.Contains(s.Kinds, k) })
 		v.none = len(v.query.Kinds) == 0

@@ -122,8 +122,8 @@ func (w *Paths) Troubles() (seen []alarms.Trouble) {
 		if time.Since(n.seen) >= narrowTold {
 			continue // calls still go there in small packets: the member may come back
 		}
-		seen = append(seen, alarms.Trouble{Code: alarms.WayNarrow, Subject: "way to " + ip, Text: fmt.Sprintf("packets of more than %d bytes vanish on the way to %s (%s), and this machine's interface sends up to %d: "+
-			"find the switch, tunnel or interface with an MTU of %d, or give the interfaces at both ends that one", n.mtu, n.member, ip, n.full, n.mtu)})
+		seen = append(seen, alarms.Trouble{Code: alarms.WayNarrow, Subject: "way to " + ip, Text: fmt.Sprintf("packets larger than %d bytes are dropped on the path to %s (%s), but the local interface sends up to %d: "+
+			"find the switch, tunnel or interface with an MTU of %d, or set that MTU at both ends", n.mtu, n.member, ip, n.full, n.mtu)})
 	}
 	return seen
 }

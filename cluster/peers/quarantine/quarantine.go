@@ -82,7 +82,7 @@ func (c *Quarantine) Follow(a pact.Assignment, exists, live bool) (was pact.Assi
 	was, lost, flapping := c.faults.Take(fencing.Boot(), a, exists, live)
 	c.mu.Unlock()
 	if flapping {
-		c.KeepOut(pact.OutFlapping, lost, fmt.Sprintf("it has lost guests by %d faults within %v", c.p.Flapping.Faults, c.p.Flapping.Within))
+		c.KeepOut(pact.OutFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.p.Flapping.Faults, c.p.Flapping.Within))
 	}
 	return was, lost
 }
@@ -110,7 +110,7 @@ func (c *Quarantine) propose(cmd pact.Command) {
 		if err == nil || !throttle.Sleep(ctx, proposeAgain) {
 			return
 		}
-		c.p.Log.Warn("propose to keep out a host", zap.String("host", cmd.Other.Host), zap.String("why", string(cmd.Out)), zap.Error(err))
+		c.p.Log.Warn("propose to quarantine a host", zap.String("host", cmd.Other.Host), zap.String("why", string(cmd.Out)), zap.Error(err))
 	}
 }
 
@@ -121,11 +121,11 @@ func (c *Quarantine) Tell() (changed bool) {
 	come, gone := c.faults.KeptOut(out)
 	c.mu.Unlock()
 	for _, o := range come {
-		c.p.Log.Warn("a host is kept out", zap.String("host", o.Host), zap.String("why", string(o.Kind)), zap.String("by", o.By), zap.String("reason", o.Reason))
+		c.p.Log.Warn("a host is quarantined", zap.String("host", o.Host), zap.String("why", string(o.Kind)), zap.String("by", o.By), zap.String("reason", o.Reason))
 		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "kept out: " + string(o.Kind), "by": o.By, "reason": o.Reason})
 	}
 	for _, o := range gone {
-		c.p.Log.Info("a host is not kept out any more", zap.String("host", o.Host), zap.String("why", string(o.Kind)))
+		c.p.Log.Info("a host was released from quarantine", zap.String("host", o.Host), zap.String("why", string(o.Kind)))
 		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "not kept out any more: " + string(o.Kind)})
 	}
 	return len(come)+len(gone) > 0

@@ -91,7 +91,7 @@ func TestAFlappingHostIsKeptOut(t *testing.T) {
 		for _, o := range c.On("a") {
 			why += judge.KeptOut(o)
 		}
-		if !strings.Contains(why, "lost guests by 2 faults within 1h") || !strings.Contains(why, "`pollux member reset a`") {
+		if !strings.Contains(why, "lost guests in 2 faults within 1h") || !strings.Contains(why, "`pollux member reset a`") {
 			t.Errorf("a is kept out: %q", why)
 		}
 		if why := c.Bars(any, "a", judge.LastResort); why != "" || c.Bars(any, "b", judge.NewReplica) != "" || len(c.On("a")) != 2 || !strings.Contains(c.Bars(any, "c", judge.NewReplica), "c is in maintenance") {

@@ -51,7 +51,7 @@ func (r *Recorder) Keep(ctx context.Context) {
 		r.mu.Unlock()
 		_, err := tasks.UnlessHung(patience, func() (any, error) { return nil, r.save(unsaved) })
 		if err != nil && !failed {
-			r.p.Log.Warn("the history of load is not saved; it is kept in memory until it can be", zap.Error(err))
+			r.p.Log.Warn("the load history can't be saved; it is kept in memory meanwhile", zap.Error(err))
 		}
 		failed = err != nil
 	}
@@ -67,7 +67,7 @@ func (r *Recorder) restore() *series.Store {
 			err = store.Restore(name, file)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.p.Log.Warn("a part of the history of load is lost", zap.String("file", path), zap.Error(err))
+			r.p.Log.Warn("part of the load history is lost", zap.String("file", path), zap.Error(err))
 		}
 	}
 	entries, _ := os.ReadDir(r.p.Dir)

@@ -177,7 +177,7 @@ func (r *Recorder) answer(q series.Question) series.Series {
 func (r *Recorder) Answer(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q series.Question
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("read the question for a series: %w", err)
+		return nil, fmt.Errorf("read the load query: %w", err)
 	}
 	return r.answer(q), nil
 }

@@ -249,7 +249,7 @@ func TestABusyHostWarns(t *testing.T) {
 			t.Errorf("after 5 minutes: %v", r.Busy())
 		}
 		time.Sleep(11 * time.Minute)
-		const want = "[{host-busy use of processors its processors were 90 % busy in the last 15 minutes (the host's own programs 71 %, db 19 %): guests wait for them, and so would a takeover}]"
+		const want = "[{host-busy use of processors its CPUs were 90 % busy in the last 15 minutes (the host's own processes 71 %, db 19 %): this slows guests down and would delay a failover}]"
 		if got := fmt.Sprint(r.Busy()); got != want {
 			t.Error(got)
 		}

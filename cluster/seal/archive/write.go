@@ -128,7 +128,7 @@ func Unpack(r io.Reader, dir string) error {
 	for t := tar.NewReader(r); ; {
 		h, err := t.Next()
 		if err != nil {
-			return fmt.Errorf("the archive breaks off: %w", err)
+			return fmt.Errorf("the archive is incomplete: %w", err)
 		}
 		if err := root.MkdirAll(path.Dir(h.Name), 0o700); err != nil {
 			return err

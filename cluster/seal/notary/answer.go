@@ -47,14 +47,14 @@ type headsAnswer struct {
 func (n *Notary) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var q headsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
 	key, err := seal.ParseKey(q.Key)
 	if err != nil || key.Member() != from.Name || key.Log(seal.Events, 1).Cluster != n.Cluster {
-		return nil, fmt.Errorf("%s has shown no key of its own", from.Name)
+		return nil, fmt.Errorf("%s has not presented its own key", from.Name)
 	}
 	n.meet(key, from.JoinSerial())
 	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait)
@@ -135,7 +135,7 @@ type recordsAnswer struct {
 func (n *Notary) AnswerRecords(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q recordsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	name, err := seal.ParseName(q.Log)
 	if err != nil {
@@ -143,7 +143,7 @@ func (n *Notary) AnswerRecords(ctx context.Context, _ pki.Peer, body []byte) (an
 	}
 	b := n.find(name)
 	if b == nil || q.From < 0 || q.To <= q.From || q.To > b.state().size() {
-		return nil, fmt.Errorf("%s has not the records %d to %d of %s", n.Member, q.From, q.To, name.Dir())
+		return nil, fmt.Errorf("%s does not have the records %d to %d of %s", n.Member, q.From, q.To, name.Dir())
 	}
 	done, err := take(ctx, n.reading)
 	if err != nil {

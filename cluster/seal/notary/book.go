@@ -170,7 +170,7 @@ func loadBook(ctx context.Context, dir string) (*book, error) {
 		s.add(record)
 	}
 	if s.end.tree.Root() != head.Root {
-		return nil, fmt.Errorf("%w: it has not the %d records of its head", errDamaged, head.Size)
+		return nil, fmt.Errorf("%w: it does not have the %d records of its head", errDamaged, head.Size)
 	}
 	b.publish(s, head)
 	if info, err := os.Stat(filepath.Join(dir, seal.HeadsFile)); err == nil && info.ModTime().Before(time.Now()) {
@@ -274,7 +274,7 @@ func (b *book) check(ctx context.Context) error {
 		t.Add(record)
 	}
 	if t.Root() != s.head.Root {
-		return fmt.Errorf("%w: it has not the %d records of its head", errDamaged, s.size())
+		return fmt.Errorf("%w: it does not have the %d records of its head", errDamaged, s.size())
 	}
 	return nil
 }
@@ -377,7 +377,7 @@ func (w *writer) open() (err error) {
 		return err
 	case info.Size() < w.begin:
 		w.begin = info.Size()
-		return fmt.Errorf("%w: its file was cut", errDamaged)
+		return fmt.Errorf("%w: its file was truncated", errDamaged)
 	case info.Size() > w.begin:
 		if err := w.f.Truncate(w.begin); err != nil {
 			return err
@@ -390,11 +390,11 @@ func (w *writer) room() error {
 	w.looked = w.s.end.offset
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(w.f.Fd()), &st); err != nil {
-		return fmt.Errorf("look for room in %s: %w", w.dir, err)
+		return fmt.Errorf("check the free space in %s: %w", w.dir, err)
 	}
 	block := uint64(st.Bsize)
 	if reserve := min(st.Blocks*block/20, reserveMax); st.Bavail*block < reserve {
-		return fmt.Errorf("less than %d MiB are free in %s, which are left to the cluster and its guests", reserve>>20, filepath.Dir(w.dir))
+		return fmt.Errorf("less than %d MiB are free in %s, which are reserved for the cluster and its guests", reserve>>20, filepath.Dir(w.dir))
 	}
 	return nil
 }

@@ -162,7 +162,7 @@ func TestCountsAreDeleted(t *testing.T) {
 	a.wrongPasswords(5)
 	a.c.calm()
 	a.remove("events.jsonl.counts")
-	b.notices("a", "a had counted 4 repeated events that its log does not sum up")
+	b.notices("a", "a had counted 4 repeated events that its log does not summarize")
 	w.notices("a", "4 of the kind access")
 }
 
@@ -181,8 +181,8 @@ func TestARestoredMachine(t *testing.T) {
 	a.start().order("before the others are reached")
 	a.must(a.ready(a.ctx), a.feed(a.ctx, a.feeds[0], false))
 	a.c.refuse(nil)
-	b.notices("a", "it has given up")
-	w.notices("a", "it has given up")
+	b.notices("a", "it has abandoned")
+	w.notices("a", "it has abandoned")
 	a.c.settle()
 
 	if _, err := a.Accept(a.ctx, "a", "it was me", "root"); !errors.Is(err, refusal.ErrRefused) {
@@ -195,7 +195,7 @@ func TestARestoredMachine(t *testing.T) {
 	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || !slices.Equal(got.Away, []string{"w"}) || b.troubles() != "[]" {
 		t.Errorf("%+v, %v, %s", got, err, b.troubles())
 	}
-	w.start().notices("a", "it has given up")
+	w.start().notices("a", "it has abandoned")
 	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || len(got.Away) > 0 || w.troubles() != "[]" {
 		t.Errorf("%+v, %v, %s", got, err, w.troubles())
 	}
@@ -234,7 +234,7 @@ func TestAMemberHoldsBack(t *testing.T) {
 		if got := b.pass(0); got != "[]" {
 			t.Errorf("after b itself has stood still for a day: %s", got)
 		}
-		if got := b.pass(b.Pace.Silence); !strings.HasPrefix(got, "[{log-withheld a a is there, and has shown no head of its logs for 1h0m0s (no way there)") || strings.Contains(got, "} {") {
+		if got := b.pass(b.Pace.Silence); !strings.HasPrefix(got, "[{log-withheld a a is reachable, but has published no log head for 1h0m0s (no way there)") || strings.Contains(got, "} {") {
 			t.Errorf("%s: %s", call, got)
 		}
 		a.c.eventually("a says that nobody has its newest events", func() bool {

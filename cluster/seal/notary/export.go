@@ -130,10 +130,10 @@ func (n *Notary) pack(ctx context.Context, b *book, keys []seal.Key) (archive.Lo
 func (n *Notary) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var w wish
 	if err := json.Unmarshal(body, &w); err != nil {
-		return nil, fmt.Errorf("the question can't be read: %w", err)
+		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	if len(w.For) > TextMax || len(w.ID) > TextMax {
-		return nil, fmt.Errorf("the words for an archive have %d bytes at most", TextMax)
+		return nil, fmt.Errorf("an archive's label is limited to %d bytes", TextMax)
 	}
 	return n.confirm(ctx, from.Name, w)
 }
@@ -164,7 +164,7 @@ func (n *Notary) confirm(ctx context.Context, via string, w wish) (*headsAnswer,
 		err = n.Events.Append(ctx, n.ordered(ctx, audit.LogUsed, via, w.Operator, detail))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("no archive is made, because the event log of %s can't be written; another member may do it: %w", n.Member, err)
+		return nil, fmt.Errorf("no archive was created, because the event log of %s can't be written; another member may do it: %w", n.Member, err)
 	}
 	if err := n.feed(ctx, n.feeds[0], false); err != nil {
 		return nil, err

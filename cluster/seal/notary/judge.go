@@ -41,7 +41,7 @@ func (n *Notary) foundLocked(log seal.Name, what, text string, proof ...seal.Hea
 		return
 	}
 	n.memory.Findings = bounded(n.memory.Findings, Finding{ID: id, Member: log.Member, Text: text, At: time.Now()})
-	n.Log.Error("a member has not kept to what it had signed", zap.String("what", text))
+	n.Log.Error("a member's log contradicts its signed head", zap.String("what", text))
 	detail := map[string]any{"member": log.Member, "reason": text}
 	var heads []string
 	for _, h := range proof {
@@ -76,7 +76,7 @@ func (n *Notary) goesOn(log seal.Name) bool {
 		if b := n.books[was]; b != nil && b.state() != nil {
 			proof, size = append(proof, b.state().head), b.state().size()
 		}
-		n.foundLocked(was, givenUp, fmt.Sprintf("the %s of %s are no longer what it had signed: it has given up %s, whose %d records stay, and has begun number %d",
+		n.foundLocked(was, givenUp, fmt.Sprintf("the %s of %s are no longer what it had signed: it has abandoned %s, whose %d records are kept, and has started number %d",
 			log.Kind, log.Member, was.Dir(), size, log.Number), proof...)
 	}
 	if m.Logs[log.Kind], n.dirty = log.Number, true; log.Kind == seal.Events {
@@ -130,7 +130,7 @@ func (n *Notary) judgeCounts(ctx context.Context, b *book, shown []seal.Count) e
 			events += c.Count.Count
 		}
 		c := gone[0]
-		n.foundLocked(b.name, fmt.Sprint(countsLost, " ", c.First.UnixNano()), fmt.Sprintf("%s had counted %d repeated events that its log does not sum up: %d of the kind %s since %s",
+		n.foundLocked(b.name, fmt.Sprint(countsLost, " ", c.First.UnixNano()), fmt.Sprintf("%s had counted %d repeated events that its log does not summarize: %d of the kind %s since %s",
 			b.name.Member, events, c.Count.Count, plain.Short(c.Kind, 40), c.First.UTC().Format(time.RFC3339)))
 	}
 	if !slices.EqualFunc(before, now, func(a, b count) bool { return a.Covers(b.Count) && b.Covers(a.Count) }) {
@@ -175,7 +175,7 @@ func (n *Notary) Accept(ctx context.Context, member, reason, operator string) (a
 func (n *Notary) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var a acceptance
 	if err := json.Unmarshal(body, &a); err != nil {
-		return nil, fmt.Errorf("the order can't be read: %w", err)
+		return nil, fmt.Errorf("invalid request: %w", err)
 	}
 	return n.accept(ctx, from.Name, a)
 }
@@ -192,7 +192,7 @@ func (n *Notary) WouldAccept(ctx context.Context, member string) (all Accepted, 
 // unaccepted lists the findings about a member that an order given at via would accept.
 func (n *Notary) unaccepted(ctx context.Context, via, member string) ([]string, error) {
 	if via == member {
-		return nil, fmt.Errorf("%w: no member ends the alarms about its own log: give this order at another one", refusal.ErrRefused)
+		return nil, fmt.Errorf("%w: a member can't clear the alarms about its own log: run this command on another one", refusal.ErrRefused)
 	}
 	if err := n.ready(ctx); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func OpenKey(dir, cluster, member string) (*seal.Signer, error) {
 	}
 	raw, err := hex.DecodeString(string(bytes.TrimSpace(text)))
 	if err != nil || len(raw) != len(seed) {
-		return nil, fmt.Errorf("%s is damaged: put it back from a backup, or move it away, and the daemon makes another key", path)
+		return nil, fmt.Errorf("%s is damaged: restore it from a backup, or move it away, and the daemon creates a new key", path)
 	}
 	return seal.NewSigner(cluster, member, [ed25519.SeedSize]byte(raw)), nil
 }

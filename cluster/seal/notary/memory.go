@@ -187,7 +187,7 @@ func (n *Notary) meet(key seal.Key, serial string) {
 	}
 	n.noteLocked(seal.NamesKey, detail)
 	if m != nil && m.Serial == serial {
-		n.foundLocked(key.Log(seal.Events, 1), otherKey, name+" signs with another key, though it has not joined anew")
+		n.foundLocked(key.Log(seal.Events, 1), otherKey, name+" signs with another key, although it has not rejoined")
 	}
 	n.memory.Members[name] = &member{Key: text, Serial: serial, Logs: map[seal.Kind]int{}}
 	if !slices.Contains(n.memory.keys, key) {

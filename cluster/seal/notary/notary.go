@@ -201,7 +201,7 @@ func (n *Notary) ready(ctx context.Context) error {
 	case <-n.opened:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %s has not opened its sealed logs yet: try again, and look at `pollux alarm list`", refusal.ErrUnreachable, n.Member)
+		return fmt.Errorf("%w: %s has not opened its sealed logs yet: try again, and check `pollux alarm list`", refusal.ErrUnreachable, n.Member)
 	}
 }
 

@@ -76,20 +76,20 @@ func (n *Notary) witness(ctx context.Context, b *book, s *state, old int64) (int
 				h, _ = h.Cosigners([]seal.Key{n.Outside.Key})
 			}
 			if err != nil || !h.IsCosigned() {
-				return 0, errors.New("its answer has no cosignature by events.witness_key")
+				return 0, errors.New("its response has no cosignature by events.witness_key")
 			}
 			return h.Size, b.keep(h)
 		case status == http.StatusNotFound, status == http.StatusForbidden:
-			return 0, fmt.Errorf("it does not know this log: give its operator the name, and the key %s", b.key)
+			return 0, fmt.Errorf("it does not know this log: send its operator the name, and the key %s", b.key)
 		case status != http.StatusConflict || bad != nil || size < 0 || size == old:
-			return 0, fmt.Errorf("it answers %d %s; if that lasts, it has seen other records of this log", status, plain.Short(strings.TrimSpace(string(answer)), 100))
+			return 0, fmt.Errorf("it returns %d %s; if this persists, it has seen other records of this log", status, plain.Short(strings.TrimSpace(string(answer)), 100))
 		case size > bare.Size:
 			return 0, fmt.Errorf("it has seen %d records, and %s holds %d", size, n.Member, bare.Size)
 		default:
 			old = size
 		}
 	}
-	return 0, errors.New("it names another size each time")
+	return 0, errors.New("it reports a different size each time")
 }
 
 func (o *Outside) post(ctx context.Context, body []byte) (status int, answer []byte, err error) {

@@ -38,7 +38,7 @@ type differs string
 
 func (d differs) Error() string { return string(d) }
 
-var errLost = errors.New("the files do not go on where they were left")
+var errLost = errors.New("the files do not continue from the last sealed position")
 
 // tick is the step of the clock that file systems use, at most.
 const tick = 10 * time.Millisecond
@@ -144,7 +144,7 @@ func (e eventSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, error
 			matched++
 			want, failed, more = next()
 		case number(line) >= number(want) || matched > 0 && !isBreak(want):
-			return differs(fmt.Sprintf("event %d is not there as it was sealed", number(want)))
+			return differs(fmt.Sprintf("event %d is missing or differs from what was sealed", number(want)))
 		}
 	}
 	switch {
@@ -213,7 +213,7 @@ func (r *reportSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, err
 			if len(months) >= r.months && month < months[0] {
 				continue
 			}
-			return differs("the record of guests of " + month + " is gone")
+			return differs("the availability history of " + month + " is gone")
 		}
 		if f == nil || f.Name() != r.path(month) {
 			f.Close()
@@ -227,7 +227,7 @@ func (r *reportSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, err
 			return err
 		}
 		if n < len(line) || !bytes.Equal(line[:len(entry)], entry) || line[len(entry)] != '\n' {
-			return differs(fmt.Sprintf("the record of guests of %s is not as it was sealed, from byte %d on", month, r.sealed[month]))
+			return differs(fmt.Sprintf("the availability history of %s differs from what was sealed, from byte %d on", month, r.sealed[month]))
 		}
 		r.sealed[month] += int64(n)
 	}

@@ -69,7 +69,7 @@ func (n *Notary) Troubles() (all []alarms.Trouble) {
 	for _, f := range slices.Backward(n.memory.Findings) {
 		if !f.Accepted && !told[f.Member] {
 			told[f.Member] = true
-			add(alarms.LogRewritten, f.Member, "%s. If you know why, as after a restore from a backup, say so at another member than %s: `%s`",
+			add(alarms.LogRewritten, f.Member, "%s. If you know the cause, such as a restore from a backup, accept it on a member other than %s: `%s`",
 				f.Text, f.Member, plain.Shell("pollux", "events", "accept", f.Member, "--reason", "TEXT"))
 		}
 	}
@@ -79,10 +79,10 @@ func (n *Notary) Troubles() (all []alarms.Trouble) {
 			continue
 		}
 		if w.why == "" {
-			w.why = "no answer has come, or the disk of " + n.Member + " hangs"
+			w.why = "no response was received, or the disk of " + n.Member + " hangs"
 		}
-		text := fmt.Sprintf("%s is there, and has shown no head of its logs for %v (%s)", name, n.Pace.Silence, w.why)
-		add(alarms.LogWithheld, name, "%s: what it has recorded since could be changed unnoticed. Look at its alarms and its disk", text)
+		text := fmt.Sprintf("%s is reachable, but has published no log head for %v (%s)", name, n.Pace.Silence, w.why)
+		add(alarms.LogWithheld, name, "%s: its newer records could be changed undetected. Check its alarms and its disk", text)
 		if !w.told {
 			w.told = true
 			n.noteLocked(seal.Withheld, map[string]any{"member": name, "reason": text})
@@ -92,7 +92,7 @@ func (n *Notary) Troubles() (all []alarms.Trouble) {
 		f := n.failing[what]
 		f.lasted += passed
 		if to, leaves := strings.CutPrefix(what, unsent); leaves && f.lasted >= n.Pace.Alone {
-			add(alarms.HeadsUnsent, to, "the heads of the logs do not reach %s: %s", to, plain.Short(f.text, TextMax))
+			add(alarms.HeadsUnsent, to, "the log heads can't be sent to %s: %s", to, plain.Short(f.text, TextMax))
 		} else if !leaves && f.lasted >= n.Pace.Silence {
 			add(alarms.LogUnsealed, what, "logs can't be sealed or copied here: %s", plain.Short(f.text, TextMax))
 		}
@@ -106,7 +106,7 @@ func (n *Notary) Troubles() (all []alarms.Trouble) {
 			n.aloneAt = s.seen.Size
 		}
 	} else if n.alone += passed; n.alone >= n.Pace.Alone {
-		add(alarms.LogUnsealed, "alone", "no other member has cosigned the newest %d events for %v: root of this machine could change them unnoticed. Bring another member back",
+		add(alarms.LogUnsealed, "alone", "no other member has cosigned the newest %d events for %v: root on this member could change them undetected. Bring another member back",
 			s.size()-s.seen.Size, n.Pace.Alone)
 	}
 	return all

@@ -166,7 +166,7 @@ func (n *Notary) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head,
 		return errOfOther{errors.New("its log is shorter than it was")}
 	}
 	if n.count() >= 4*logsMax && n.find(head.Log) == nil {
-		return fmt.Errorf("%s holds %d logs, and takes no more", n.Member, n.count())
+		return fmt.Errorf("%s has reached the limit of %d logs", n.Member, n.count())
 	}
 	b := n.book(head.Log, key)
 	err := n.take(ctx, member, b, key, head)
@@ -289,14 +289,14 @@ func (n *Notary) fetch(ctx context.Context, member string, head seal.Head, from 
 		}
 		for record, err := range seal.Records(bytes.NewReader(a.Lines)) {
 			if from++; err != nil || from > head.Size {
-				return errOfOther{errors.New("it has sent what are not the records that were asked for")}
+				return errOfOther{errors.New("it sent other records than were requested")}
 			}
 			if err := add(record); err != nil {
 				return err
 			}
 		}
 		if from < head.Size && len(a.Lines) < batchBytes {
-			return errOfOther{errors.New("it has sent fewer records than were asked for")}
+			return errOfOther{errors.New("it sent fewer records than were requested")}
 		}
 		if from < head.Size && member == head.Log.Member {
 			n.heard(member) // years of records take their time

@@ -40,12 +40,12 @@ func Find(path string) (*Device, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if to, linkErr := os.Readlink(path); linkErr == nil {
-			return nil, fmt.Errorf("%s leads to %s, and nothing is there: mount or attach what it is on, or activate its volume group (`vgchange -ay`)", path, plain.Text(to))
+			return nil, fmt.Errorf("%s points to %s, which does not exist: mount or attach its storage, or activate its volume group (`vgchange -ay`)", path, plain.Text(to))
 		}
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look at %s: %w", path, err)
+		return nil, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	return Of(path, info)
 }
@@ -97,11 +97,11 @@ func (d *Device) Is(info fs.FileInfo) bool {
 func (d *Device) Fits(bytes int64, readOnly bool) error {
 	switch {
 	case d.Size < bytes:
-		return fmt.Errorf("%s leads to %s, which has %d bytes, and the guest's disk has %d: make the device larger, or choose another one", d.Path, d.Node(), d.Size, bytes)
+		return fmt.Errorf("%s points to %s, which has %d bytes, but the guest's disk has %d: enlarge the device, or choose another one", d.Path, d.Node(), d.Size, bytes)
 	case !readOnly && d.attribute("ro") == "1":
-		return fmt.Errorf("%s leads to %s, which can't be written to: make it writable (`blockdev --setrw`, `lvchange --permission rw`)", d.Path, d.Node())
+		return fmt.Errorf("%s points to %s, which is read-only: make it writable (`blockdev --setrw`, `lvchange --permission rw`)", d.Path, d.Node())
 	case !readOnly && d.ID == "":
-		return fmt.Errorf("%s leads to %s, and nothing tells that device from others after the next boot: link to its name under /dev/disk/by-id or /dev/disk/by-path", d.Path, d.Node())
+		return fmt.Errorf("%s points to %s, which has no persistent identity across reboots: link to its name under /dev/disk/by-id or /dev/disk/by-path", d.Path, d.Node())
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (d *Device) Fits(bytes int64, readOnly bool) error {
 // Free says by whom the device is used; nil: by nobody but processes that have it open.
 func (d *Device) Free() error {
 	if users := d.Users(); users != "" {
-		return fmt.Errorf("%s leads to %s, which is in use: %s. Nothing was written to it. Choose another device, or free this one", d.Path, d.Node(), users)
+		return fmt.Errorf("%s points to %s, which is in use: %s. Nothing was written to it. Choose another device, or free this one", d.Path, d.Node(), users)
 	}
 	return nil
 }
@@ -121,17 +121,17 @@ func Same(path, id string, now *Device) error {
 	case now == nil && id == "", now != nil && id != "" && (id == now.ID || id == now.name):
 		return nil
 	case now == nil:
-		is, was = "is no block device", "on one"
+		is, was = "is not a block device", "on one"
 	case id == "":
-		is, was = "leads to a block device, "+now.Node(), "in a file"
+		is, was = "points to a block device, "+now.Node(), "in a file"
 	default:
-		is, was = fmt.Sprintf("leads to %s (%s)", now.Node(), plain.Text(now.ID)), "on another device"
+		is, was = fmt.Sprintf("points to %s (%s)", now.Node(), plain.Text(now.ID)), "on another device"
 	}
 	if id != "" {
 		was += " (" + plain.Text(id) + ")"
 	}
-	return fmt.Errorf("%s %s, and this host's copy of the disk is %s. Nothing was written there. Have the name lead to the copy again. "+
-		"If the copy is to be there from now on, remove %s.mark: the other host fills it, and a guest without another copy needs a start with --accept-loss", path, is, was, path)
+	return fmt.Errorf("%s %s, but this host's copy of the disk is %s. Nothing was written there. Point the name at the copy again. "+
+		"To use the new location, remove %s.mark: the other host resynchronizes it, and a guest without another copy needs a start with --accept-loss", path, is, was, path)
 }
 
 // attribute reads one of the kernel's attributes of the device; "": there is none.

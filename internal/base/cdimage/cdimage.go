@@ -16,7 +16,7 @@ const firstDescriptor = 16 * Block
 
 // Check says why a file of size bytes is no image of a CD or DVD.
 func Check(file io.ReaderAt, size int64) error {
-	none := errors.New("it is no image of a CD or DVD: it has neither ISO 9660 nor UDF")
+	none := errors.New("it is not a CD or DVD image: it has neither ISO 9660 nor UDF")
 	if size < firstDescriptor+Block {
 		return none
 	}

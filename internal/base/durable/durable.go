@@ -17,10 +17,10 @@ import (
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
-		return fmt.Errorf("make the names in %s durable: %w", dir, err)
+		return fmt.Errorf("sync the directory %s: %w", dir, err)
 	}
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("make the names in %s durable: %w", dir, err)
+		return fmt.Errorf("sync the directory %s: %w", dir, err)
 	}
 	return nil
 }
@@ -35,16 +35,16 @@ func MkdirAll(dir string, perm fs.FileMode) error {
 	}
 	switch info, err := os.Stat(dir); {
 	case err == nil && !info.IsDir():
-		return fmt.Errorf("make the directory %s: there is a file of this name", dir)
+		return fmt.Errorf("create the directory %s: there is a file of this name", dir)
 	case errors.Is(err, fs.ErrNotExist):
 		if err := MkdirAll(parent, perm); err != nil {
 			return err
 		}
 		if err := os.Mkdir(dir, perm); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("make the directory %s: %w", dir, err)
+			return fmt.Errorf("create the directory %s: %w", dir, err)
 		}
 	case err != nil:
-		return fmt.Errorf("make the directory %s: %w", dir, err)
+		return fmt.Errorf("create the directory %s: %w", dir, err)
 	}
 	err := SyncDir(parent)
 	if errors.Is(err, fs.ErrPermission) {
@@ -71,7 +71,7 @@ func Unused(name func(n int) string) (string, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return path, nil
 		case err != nil:
-			return "", fmt.Errorf("look for a name that nothing has: %w", err)
+			return "", fmt.Errorf("find an unused name: %w", err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (r Rules) Read(path string, most uint64) ([]byte, error) {
 		return nil, err
 	}
 	if uint64(info.Size()) > most {
-		return nil, fmt.Errorf("%s has %d bytes, and %d would be possible", path, info.Size(), most)
+		return nil, fmt.Errorf("%s has %d bytes; the limit is %d", path, info.Size(), most)
 	}
 	b := make([]byte, info.Size())
 	if _, err := io.ReadFull(f, b); err != nil {
@@ -102,7 +102,7 @@ func (r Rules) Check(path string) error {
 
 func (r Rules) check(at location, info fs.FileInfo) error {
 	if r.ofPollux(at) || slices.ContainsFunc(r.Closed, func(c string) bool { return at.in(c) || same(c, info) }) {
-		return fmt.Errorf("%w: %s is one of those that Pollux keeps for itself", ErrForbidden, at)
+		return fmt.Errorf("%w: %s is reserved for Pollux", ErrForbidden, at)
 	}
 	switch {
 	case r.Own != "" && at.in(r.Own):
@@ -112,7 +112,7 @@ func (r Rules) check(at location, info fs.FileInfo) error {
 				ErrForbidden, strings.Join(r.Dirs, ", "), at)
 		}
 	case r.Public && !at.public(info):
-		return fmt.Errorf("%w: a user of the API has named %s, which not every user of the host may read. Let them, or name its directory in `boot` under [files] in this host's configuration",
+		return fmt.Errorf("%w: an API user specified %s, which is not world-readable. Make it readable, or add its directory to `boot` under [files] in this host's configuration",
 			ErrForbidden, at)
 	}
 	return nil
@@ -197,7 +197,7 @@ func (t Targets) enter(path string) (*os.File, error) {
 
 func (t Targets) check(at location) error {
 	if slices.ContainsFunc(t.Closed, at.in) {
-		return fmt.Errorf("%w: %s would be among those that Pollux keeps for itself", ErrForbidden, at)
+		return fmt.Errorf("%w: %s is in a location reserved for Pollux", ErrForbidden, at)
 	}
 	if len(t.Dirs) > 0 {
 		if !slices.ContainsFunc(t.Dirs, at.in) {
@@ -206,7 +206,7 @@ func (t Targets) check(at location) error {
 		return nil
 	}
 	if slices.ContainsFunc(system, at.in) || strings.Contains(at.path, "/.") {
-		return fmt.Errorf("%w: %s would be among the system's own, or hidden. Choose another directory, like /var/tmp, or name this one in `dumps` under [files] in this host's configuration",
+		return fmt.Errorf("%w: %s is in a system or hidden directory. Choose another directory, like /var/tmp, or add this one to `dumps` under [files] in this host's configuration",
 			ErrForbidden, at)
 	}
 	return nil
@@ -235,10 +235,10 @@ func (l location) String() string { return l.path }
 func find(f *os.File) (location, error) {
 	path, err := os.Readlink(descriptor(f))
 	if err != nil {
-		return location{}, fmt.Errorf("find out where %s lies: %w", f.Name(), err)
+		return location{}, fmt.Errorf("resolve %s: %w", f.Name(), err)
 	}
 	if at, err := os.Stat(path); err != nil || !same(descriptor(f), at) {
-		return location{}, fmt.Errorf("%s was moved or removed while it was looked at: try again", f.Name())
+		return location{}, fmt.Errorf("%s was moved or removed while it was being checked: try again", f.Name())
 	}
 	return newLocation(path), nil
 }

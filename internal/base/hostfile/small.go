@@ -14,7 +14,7 @@ import (
 const smallMax = 64 << 10
 
 // ErrNoFile says that something else than a file is where one should be.
-var ErrNoFile = errors.New("is no file")
+var ErrNoFile = errors.New("is not a file")
 
 // ReadSmall reads a file from a directory that a guest's own process writes to. Whoever has that process in his hand must not be able to have
 // the reader, which is root, follow a link, wait for a pipe or read for ever.

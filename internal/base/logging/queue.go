@@ -33,7 +33,7 @@ const (
 )
 
 // errUnread says that lines still wait.
-var errUnread = errors.New("nobody reads the log")
+var errUnread = errors.New("the log is not being read")
 
 // Queue takes lines without making anybody wait for long. It is a zapcore.WriteSyncer.
 type Queue struct {
@@ -190,7 +190,7 @@ func (q *Queue) Trouble() string {
 	}
 	switch now := time.Now(); {
 	case !q.since.IsZero() && now.Sub(q.since) >= unreadAfter:
-		return fmt.Sprintf("nobody has read it for %v%s", now.Sub(q.since).Round(time.Second), lost)
+		return fmt.Sprintf("it has not been read for %v%s", now.Sub(q.since).Round(time.Second), lost)
 	case q.failed != nil:
 		return fmt.Sprintf("it can't be written: %v%s", q.failed, lost)
 	case q.lost > 0 && now.Sub(q.lastly) < lossStays:

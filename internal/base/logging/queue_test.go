@@ -262,7 +262,7 @@ func TestLinesThatNobodyReads(t *testing.T) {
 	if !errors.Is(q.Sync(), errUnread) {
 		t.Error("Sync says that the lines are written")
 	}
-	for end := time.Now().Add(limit); !strings.Contains(q.Trouble(), "nobody has read it for"); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(limit); !strings.Contains(q.Trouble(), "it has not been read for"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("nobody is told: %q", q.Trouble())
 		}

@@ -13,18 +13,18 @@ var (
 	// ErrUnreachable says that the member, or the guest's agent, that the order is for can't be reached.
 	ErrUnreachable = errors.New("not reachable")
 	ErrNoGuest     = errors.New("there is no such guest")
-	ErrExists      = errors.New("there is such a guest already")
+	ErrExists      = errors.New("the guest already exists")
 	ErrUnprotected = errors.New("the guest is not protected")
-	ErrTimeout     = errors.New("not in time")
+	ErrTimeout     = errors.New("timed out")
 	// ErrNoGuests refuses what only a host can do.
 	ErrNoGuests = errors.New("a witness runs no guests")
 	// ErrEnding says that the daemon is ending, and begins nothing any more.
-	ErrEnding = errors.New("the daemon is ending")
+	ErrEnding = errors.New("the daemon is stopping")
 )
 
 // NoMember is the error for a member that the cluster does not have.
 func NoMember(name string) error {
-	return fmt.Errorf("%w: %q is no member of the cluster", ErrRefused, name)
+	return fmt.Errorf("%w: %q is not a member of the cluster", ErrRefused, name)
 }
 
 // Behind is the error of a host that does not know yet what an order of another member rests on.
@@ -33,4 +33,4 @@ func Behind(err error) error {
 }
 
 // NoOrder is the error for a kind of order that this version does not know.
-func NoOrder(kind string) error { return fmt.Errorf("%w: there is no order %q", ErrRefused, kind) }
+func NoOrder(kind string) error { return fmt.Errorf("%w: unknown operation %q", ErrRefused, kind) }

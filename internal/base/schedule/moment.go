@@ -30,7 +30,7 @@ func ParseMoment(text string, zone *time.Location, after time.Time) (time.Time, 
 			return onlyMoment(wall, zone)
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is no time; write it like %s", plain.Short(text, shownMax), MomentForms)
+	return time.Time{}, fmt.Errorf("%q is not a time; write it like %s", plain.Short(text, shownMax), MomentForms)
 }
 
 // onlyMoment is the one at which a zone's clocks show what those of UTC show at wall.
@@ -46,10 +46,10 @@ func onlyMoment(wall time.Time, zone *time.Location) (time.Time, error) {
 	const shown = "2006-01-02 15:04"
 	switch len(found) {
 	case 0:
-		return time.Time{}, fmt.Errorf("the clocks are put forward over %s, so there is no such time: give an earlier or a later one", wall.Format(shown))
+		return time.Time{}, fmt.Errorf("%s is skipped by daylight saving time: specify an earlier or later time", wall.Format(shown))
 	case 1:
 		return found[0], nil
 	}
-	return time.Time{}, fmt.Errorf("the clocks are put back, and show %s twice: give %q for the first time or %q for the second",
+	return time.Time{}, fmt.Errorf("%s occurs twice because of daylight saving time: specify %q for the first or %q for the second",
 		wall.Format(shown), found[0].Format(shown+"Z07:00"), found[1].Format(shown+"Z07:00"))
 }

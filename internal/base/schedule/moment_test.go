@@ -13,17 +13,17 @@ func TestParseMoment(t *testing.T) {
 		{"21:00", "Europe/Berlin", "2027-03-28 19:00:00"},
 		{"24:00", "Europe/Berlin", "2027-03-27 23:00:00"},
 		{"04:00", "Europe/Berlin", "2027-03-28 02:00:00"},
-		{"02:30", "Europe/Berlin", "put forward over 2027-03-28 02:30"},
+		{"02:30", "Europe/Berlin", "2027-03-28 02:30 is skipped"},
 		{"09:30", "Pacific/Auckland", "2027-03-27 20:30:00"},
 		{"2027-07-01T22:00", "Europe/Berlin", "2027-07-01 20:00:00"}, // by the offset of that day, not today's
 		{" 2027-07-01 22:00:05 ", "", "2027-07-01 22:00:05"},
-		{"2027-10-31 02:30", "Europe/Berlin", `"2027-10-31 02:30+02:00" for the first time or "2027-10-31 02:30+01:00"`},
+		{"2027-10-31 02:30", "Europe/Berlin", `"2027-10-31 02:30+02:00" for the first or "2027-10-31 02:30+01:00"`},
 		{"2027-10-31 02:30+01:00", "Europe/Berlin", "2027-10-31 01:30:00"},
 		{"2027-10-31T02:30:00Z", "Europe/Berlin", "2027-10-31 02:30:00"},
 		{"2027-11-07 01:30", "America/New_York", "twice"},
 		{"2027-04-04 01:45", "Australia/Lord_Howe", "twice"}, // by half an hour
-		{"2027-02-30 10:00", "", "is no time"},
-		{"tomorrow", "", "is no time"},
+		{"2027-02-30 10:00", "", "is not a time"},
+		{"tomorrow", "", "is not a time"},
 	} {
 		zone, err := Zone(c.zone)
 		if err != nil {

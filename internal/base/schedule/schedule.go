@@ -54,7 +54,7 @@ func parse(text string) (s Schedule, err error) {
 	}
 	words := strings.Fields(strings.ToLower(text))
 	if len(words) != 2 {
-		return s, fmt.Errorf("it has %d words in place of 2", len(words))
+		return s, fmt.Errorf("it has %d words instead of 2", len(words))
 	}
 	if words[0] == "every" {
 		s.every, err = interval(words[1])
@@ -85,7 +85,7 @@ func interval(text string) (time.Duration, error) {
 		d = time.Duration(days) * day
 	}
 	if err != nil || d > EveryMax || d < EveryMin || d%time.Minute != 0 {
-		return 0, fmt.Errorf("%q is no interval of whole minutes from 1m to %dd", plain.Short(text, shownMax), EveryMax/day)
+		return 0, fmt.Errorf("%q is not an interval of whole minutes from 1m to %dd", plain.Short(text, shownMax), EveryMax/day)
 	}
 	return d, nil
 }

@@ -91,16 +91,16 @@ func TestDue(t *testing.T) {
 
 func TestWhatIsNoSchedule(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "0 words", "02:00": "1 words", "0 2 * * *": "5 words", "monday 02:00": "no day", "daily 2": "no time", "daily 25:00": "no time", "daily 24:00": "00:00",
-		"daily 02:00,": "no time", "every 0h": "no interval", "every -1h": "no interval", "every 90s": "no interval", "every 367d": "no interval", "every d": "no interval",
-		"every 1h1d": "no interval", "every 2562047d": "no interval", "daily " + strings.Repeat("02:00,", 40): "200 bytes",
+		"": "0 words", "02:00": "1 words", "0 2 * * *": "5 words", "monday 02:00": "not a day", "daily 2": "not a time", "daily 25:00": "not a time", "daily 24:00": "00:00",
+		"daily 02:00,": "not a time", "every 0h": "not an interval", "every -1h": "not an interval", "every 90s": "not an interval", "every 367d": "not an interval", "every d": "not an interval",
+		"every 1h1d": "not an interval", "every 2562047d": "not an interval", "daily " + strings.Repeat("02:00,", 40): "200 bytes",
 	} {
 		if _, err := Parse(text, ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), Forms) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
 	for _, zone := range []string{"Local", "Mars/Olympus", "../etc/passwd"} {
-		if _, err := Parse("daily 02:00", zone); err == nil || !strings.Contains(err.Error(), "no time zone") {
+		if _, err := Parse("daily 02:00", zone); err == nil || !strings.Contains(err.Error(), "unknown time zone") {
 			t.Errorf("%q: %v", zone, err)
 		}
 	}

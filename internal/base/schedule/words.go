@@ -35,7 +35,7 @@ func ParseDays(text string) (days Days, err error) {
 			to = from
 		}
 		if from < 0 || to < 0 {
-			return days, fmt.Errorf("%q is no day", plain.Short(part, shownMax))
+			return days, fmt.Errorf("%q is not a day", plain.Short(part, shownMax))
 		}
 		for d := from; ; d = (d + 1) % 7 {
 			days[d] = true
@@ -55,7 +55,7 @@ func ParseMinute(text string) (int, error) {
 	if total := int(hours*60 + minutes); err == nil && err2 == nil && len(m) == 2 && minutes < 60 && total <= MinutesADay {
 		return total, nil
 	}
-	return 0, fmt.Errorf("%q is no time of a day", plain.Short(text, shownMax))
+	return 0, fmt.Errorf("%q is not a time of day", plain.Short(text, shownMax))
 }
 
 // Zone finds a time zone like Europe/Berlin; "" is UTC. Go's "Local" is none: it is another one on each machine.
@@ -65,7 +65,7 @@ func Zone(name string) (*time.Location, error) {
 	}
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
-		return nil, fmt.Errorf("there is no time zone %q; give one like Europe/Berlin", plain.Short(name, shownMax))
+		return nil, fmt.Errorf("unknown time zone %q; specify one like Europe/Berlin", plain.Short(name, shownMax))
 	}
 	zones.Store(name, zone)
 	return zone, nil

@@ -13,7 +13,7 @@ import (
 func (s *Server) ownAccount(r *http.Request) (any, error) {
 	c, is := CallerOf(r)
 	if !is {
-		return nil, console.Errorf(console.CodeInvalid, "who comes by the Unix socket has no account")
+		return nil, console.Errorf(console.CodeInvalid, "a caller on the Unix socket has no account")
 	}
 	a := console.Account{Sessions: []console.UserSession{}, Session: c.Session}
 	for _, u := range s.d.Users().List() {
@@ -48,10 +48,10 @@ var SetOwnCodes = declare(Declaration{
 	}
 	if !q.Off {
 		if secret, err = logins.ReadSecret(q.Secret); err != nil {
-			return nil, console.Errorf(console.CodeInvalid, "%v; begin again", err)
+			return nil, console.Errorf(console.CodeInvalid, "%v; start again", err)
 		}
 		if _, ok := logins.CheckCode(secret, q.First, 0, time.Now()); !ok {
-			return nil, console.Errorf(console.CodeRefused, "the code does not follow from this secret; scan it again, and see whether the phone's clock is right. Nothing was changed")
+			return nil, console.Errorf(console.CodeRefused, "the code does not match this secret; scan it again, and check the phone's clock. Nothing was changed")
 		}
 	}
 	return func() error {

@@ -34,7 +34,7 @@ var AcknowledgeAlarm = declare(Declaration{
 	Audit: logged("acknowledge", "acknowledged", "an alarm[ {alarm}][ with the note {note}]", 0),
 }, func(c *call, q *console.AcknowledgeRequest, a *console.Alarm) (_ action, err error) {
 	if len(q.Note) > noteMax {
-		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; at most %d are possible", len(q.Note), noteMax)
+		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), noteMax)
 	}
 	*a, err = c.findAlarm(c.r)
 	return func() error {
@@ -49,7 +49,7 @@ var AcknowledgeAlarm = declare(Declaration{
 var UnacknowledgeAlarm = declare(Declaration{
 	Name: "an acknowledgement is taken back", Route: "DELETE /api/v1/alarms/{id}/acknowledge", Summary: "Withdraw the acknowledgement of an alarm",
 	Roles: staff,
-	Audit: logged("take back", "took back", "the acknowledgement of an alarm[ {alarm}]", 0),
+	Audit: logged("withdraw", "withdrew", "the acknowledgement of an alarm[ {alarm}]", 0),
 }, func(c *call, q *console.AcknowledgeRequest, a *console.Alarm) (_ action, err error) {
 	if *a, err = c.findAlarm(c.r); err != nil || a.Acknowledged == nil {
 		return nil, err

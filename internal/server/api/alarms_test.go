@@ -27,7 +27,7 @@ func TestWhatAlarmsHide(t *testing.T) {
 		if strings.Contains(line, "secret") != sees || strings.Contains(got[0].Detail, "secret") != sees || strings.Contains(got[0].Text, "secret") {
 			t.Errorf("a %s reads %q, and %+v", role, line, got[0])
 		}
-		if !strings.HasPrefix(line, "fencing of b failed: ") || !strings.HasSuffix(line, " (until `pollux fence test b` gets an answer on a)") {
+		if !strings.HasPrefix(line, "fencing of b failed: ") || !strings.HasSuffix(line, " (until `pollux fence test b` succeeds on a)") {
 			t.Errorf("%q", line)
 		}
 	}

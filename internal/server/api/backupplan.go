@@ -15,7 +15,7 @@ import (
 var SetBackupPlan = declare(Declaration{
 	Name: "set-backup-plan", Route: "POST /api/v1/guests/{name}/backup-plan", Summary: "Set a guest's backup plan",
 	Roles: admins, Level: 3,
-	Audit: logged("set", "set", "the plan for backups of {guest}", opinfo.Data),
+	Audit: logged("set", "set", "the backup plan of {guest}", opinfo.Data),
 }, func(c *call, q *console.SetBackupPlanRequest, b *console.Backups) (action, error) {
 	plan, err := q.Complete()
 	if err != nil {
@@ -30,7 +30,7 @@ var SetBackupPlan = declare(Declaration{
 var RemoveBackupPlan = declare(Declaration{
 	Name: "remove-backup-plan", Route: "DELETE /api/v1/guests/{name}/backup-plan", Summary: "Remove a guest's backup plan; the backups stay",
 	Roles: admins,
-	Audit: logged("remove", "removed", "the plan for backups of {guest}", opinfo.Exception),
+	Audit: logged("remove", "removed", "the backup plan of {guest}", opinfo.Exception),
 }, func(c *call, q *console.BackupOrder, b *console.Backups) (action, error) {
 	return func() error { return c.Backups.RemovePlan(c.ctx, &c.before, q.Operator) }, cmp.Or(c.backups(b), c.Backups.HasPlan(&c.before))
 })
@@ -38,7 +38,7 @@ var RemoveBackupPlan = declare(Declaration{
 var RunBackupPlan = declare(Declaration{
 	Name: "run-backup-plan", Route: "POST /api/v1/guests/{name}/backup-run", Summary: "Run a guest's backup plan now",
 	Roles: admins,
-	Audit: logged("run", "began to run", "the plan for backups of {guest}", opinfo.Data),
+	Audit: logged("run", "began to run", "the backup plan of {guest}", opinfo.Data),
 }, func(c *call, q *console.BackupOrder, b *console.Backups) (action, error) {
 	return func() error { return c.Backups.RunPlan(c.ctx, &c.before, q.Operator) }, cmp.Or(c.backups(b), c.Backups.CheckRun(&c.before))
 })
@@ -52,7 +52,7 @@ var StopBackup = declare(Declaration{
 		return nil, err
 	}
 	if b.Running == nil || q.Host != "" && !slices.Contains(c.before.Spec.Hosts, q.Host) {
-		return nil, fmt.Errorf("%w: no backup of the guest is under way", refusal.ErrRefused)
+		return nil, fmt.Errorf("%w: no backup of the guest is in progress", refusal.ErrRefused)
 	}
 	return c.forward(cmp.Or(q.Host, b.Running.Host), orders.Order{}), nil
 })

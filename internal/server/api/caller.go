@@ -47,7 +47,7 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 		s.cookie = ok
 	}
 	if !ok {
-		return s, console.Errorf(console.CodeUnauthorized, "show a user's token: Authorization: Bearer TOKEN")
+		return s, console.Errorf(console.CodeUnauthorized, "authentication required: send a user token as Authorization: Bearer TOKEN")
 	}
 	if s.cookie && !sameSite(r) {
 		return s, errOtherSite(r)
@@ -80,9 +80,9 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	case ended != nil: // whoever shows that very token may know
 		return s, console.Errorf(console.CodeUnauthorized, "%v", ended)
 	case what == "session":
-		return s, console.Errorf(console.CodeUnauthorized, "the session is not good: log in again")
+		return s, console.Errorf(console.CodeUnauthorized, "invalid session: log in again")
 	}
-	return s, console.Errorf(console.CodeUnauthorized, "the token is not good: the user was removed, or the token is another cluster's, or changed")
+	return s, console.Errorf(console.CodeUnauthorized, "invalid token: the user was removed, or the token was modified or belongs to another cluster")
 }
 
 // known finds the user to whom a token or a session belongs.

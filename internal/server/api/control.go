@@ -31,9 +31,9 @@ var StopGuest = declare(Declaration{
 })
 
 var Switchover = declare(Declaration{
-	Name: "switchover", Route: "POST /api/v1/guests/{name}/switchover", Summary: "Exchange the roles of a guest's primary and replica",
+	Name: "switchover", Route: "POST /api/v1/guests/{name}/switchover", Summary: "Switch a guest over to its replica's host",
 	Roles: staff, Overlap: overlap.Switchover, Task: activity.Move, goal: goalSwitched,
-	Audit: logged("move", "moved", "{guest}[ from {from} to {to}]", opinfo.Forwarded),
+	Audit: logged("switch over", "switched over", "{guest}[ from {from} to {to}]", opinfo.Forwarded),
 }, func(c *call, q *console.SwitchoverRequest, _ *console.Guest) (action, error) {
 	if err := checkDrill(q.Drill); err != nil {
 		return nil, err

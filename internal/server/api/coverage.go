@@ -25,7 +25,7 @@ const (
 // monthOf reads which month is asked for, and when it begins and ends.
 func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err error) {
 	if from, to, err = coverage.Month(v.Get("month"), now); err != nil {
-		return "", from, to, console.Errorf(console.CodeInvalid, "month %q: give one like 2026-12", v.Get("month"))
+		return "", from, to, console.Errorf(console.CodeInvalid, "month %q: specify one like 2026-12", v.Get("month"))
 	}
 	month = from.Format("2006-01")
 	for name, at := range map[string]*time.Time{"from": &from, "to": &to} {
@@ -35,7 +35,7 @@ func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err
 		}
 		t, err := time.Parse(time.RFC3339, text)
 		if err != nil || t.Sub(*at).Abs() > zoneMax {
-			return "", from, to, console.Errorf(console.CodeInvalid, "%s %q: give the time at which %s begins or ends where you are, like 2026-11-30T23:00:00Z", name, text, month)
+			return "", from, to, console.Errorf(console.CodeInvalid, "%s %q: specify the time at which %s begins or ends where you are, like 2026-11-30T23:00:00Z", name, text, month)
 		}
 		*at = t
 	}

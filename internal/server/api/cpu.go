@@ -46,7 +46,7 @@ func (s *Server) hostCPU(name string) *console.CPU {
 var SetCPU = declare(Declaration{
 	Name: "set-cpu", Route: "POST /api/v1/guests/{name}/cpu", Summary: "Set a stopped guest's CPU model",
 	Roles: admins,
-	Audit: logged("set", "set", "the processor of {guest}[ to {policy}]", 0),
+	Audit: logged("set", "set", "the CPU model of {guest}[ to {policy}]", 0),
 }, func(c *call, q *console.SetCPURequest, g *console.Guest) (action, error) {
 	if _, err := cpu.ParsePolicy(q.Policy); err != nil {
 		return nil, invalid(err)
@@ -65,7 +65,7 @@ var SetCPU = declare(Declaration{
 // chooseCPU decides the CPU of a guest that is to be created.
 func (s *Server) chooseCPU(spec *pact.Spec) error {
 	if spec.CPU.Model != "" {
-		return console.Errorf(console.CodeInvalid, "spec.cpu.model is computed from the guest's hosts; give spec.cpu.policy")
+		return console.Errorf(console.CodeInvalid, "spec.cpu.model is computed from the guest's hosts; set spec.cpu.policy")
 	}
 	if _, err := cpu.ParsePolicy(spec.CPU.Policy); err != nil {
 		return console.Errorf(console.CodeInvalid, "%v", err)

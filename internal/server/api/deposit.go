@@ -22,7 +22,7 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 		v, outside := console.Origin(r.Context()).(console.Visitor)
 		token, shown := bearer(r)
 		if !outside || !shown {
-			return nil, console.Errorf(console.CodeUnauthorized, "show a site's token at api_address: Authorization: Bearer TOKEN")
+			return nil, console.Errorf(console.CodeUnauthorized, "authentication required: send a site token to api_address as Authorization: Bearer TOKEN")
 		}
 		if !s.d.Node().Current() { // it may not have heard that the token was revoked, or issued
 			return nil, console.Errorf(console.CodeNoQuorum, "its daemon has not caught up with its cluster")
@@ -46,7 +46,7 @@ func (g *guard) wrongSite(r *http.Request, from string) error {
 		return tooMany(wait, "wrong tokens from %s", from)
 	}
 	g.refusals.stranger(from, why, g.now())
-	return console.Errorf(console.CodeUnauthorized, "the token is not good: it was revoked or replaced. `pollux site accept` there gives a new one")
+	return console.Errorf(console.CodeUnauthorized, "invalid token: it was revoked or replaced. `pollux site accept` there issues a new one")
 }
 
 func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
@@ -70,7 +70,7 @@ func withBytes(take func(_ context.Context, _ *site.Site, guest, sum string, at 
 	return func(r *http.Request, t *site.Site) (any, error) {
 		at, err := strconv.ParseInt(r.PathValue("at"), 10, 64)
 		if err != nil {
-			return nil, console.Errorf(console.CodeInvalid, "the place in the image is no number")
+			return nil, console.Errorf(console.CodeInvalid, "the image offset is not a number")
 		}
 		// What has come before the line broke, or the time for a request ran out, is kept.
 		body, cut := io.ReadAll(r.Body)

@@ -73,7 +73,7 @@ func doubtsOf(q *console.EventQuery, exists func(guest string) bool, has func(au
 			return nil, err
 		}
 		if !there {
-			warnings = append(warnings, fmt.Sprintf("this member's log has no event by %q. Users of the API are called like user:jane there", q.Actor))
+			warnings = append(warnings, fmt.Sprintf("this member's log has no event by %q. API users appear there as, for example, user:jane", q.Actor))
 		}
 	}
 	return warnings, nil

@@ -34,7 +34,7 @@ var StopDrill = declare(Declaration{
 }, func(c *call, _ *console.StopDrillRequest, d *console.DrillNamed) (action, error) {
 	r := drills.Status(c.d.Node(), &c.before).Running()
 	if r == nil {
-		return nil, fmt.Errorf("%w: no drill of the guest is under way", refusal.ErrRefused)
+		return nil, fmt.Errorf("%w: no drill of the guest is in progress", refusal.ErrRefused)
 	}
 	d.Host, d.ID = r.Host, r.ID
 	return c.forward(r.Host, orders.Order{DrillID: r.ID}), nil
@@ -43,7 +43,7 @@ var StopDrill = declare(Declaration{
 var ScheduleDrills = declare(Declaration{
 	Name: "plan-drills", Route: "POST /api/v1/guests/{name}/drill-plan", Summary: "Set or remove a guest's drill schedule",
 	Roles: admins, Level: 2,
-	Audit: logged("set", "set", "the schedule for drills of {guest}[ to {schedule}]", 0),
+	Audit: logged("set", "set", "the drill schedule of {guest}[ to {schedule}]", 0),
 }, func(c *call, q *console.DrillPlanRequest, out *console.DrillPlanned) (_ action, err error) {
 	plan := drill.Plan{Schedule: q.Schedule, Zone: q.Zone, Request: q.Drill}
 	out.Plan, err = c.Control.CheckDrillPlan(c.name, plan)

@@ -70,7 +70,7 @@ func eventQuery(v url.Values) (q console.EventQuery, err error) {
 	moment := func(name string) (at time.Time) {
 		if t := v.Get(name); t != "" && err == nil {
 			if at, err = time.Parse(time.RFC3339, t); err != nil {
-				err = console.Errorf(console.CodeInvalid, "%s %q: give a time like 2026-01-31T09:00:00Z", name, t)
+				err = console.Errorf(console.CodeInvalid, "%s %q: specify a time like 2026-01-31T09:00:00Z", name, t)
 			}
 		}
 		return at

@@ -29,7 +29,7 @@ func (s *Server) evidence(r *http.Request) (any, error) {
 
 func checkDrill(words string) error {
 	if len(words) > drillMax || plain.Text(words) != words || words != "" && strings.TrimSpace(words) == "" {
-		return console.Errorf(console.CodeInvalid, "say which test it is in one line of at most %d bytes, without characters that can't be seen", drillMax)
+		return console.Errorf(console.CodeInvalid, "describe the test in one line of at most %d printable bytes", drillMax)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func (c *call) checkConfirmed() error {
 	if c.danger == "" || c.confirm == c.target {
 		return nil
 	}
-	return console.Errorf(console.CodeNeedsConfirmation, "%s has to be confirmed with the name %s", c.danger, c.target)
+	return console.Errorf(console.CodeNeedsConfirmation, "%s must be confirmed with the name %s", c.danger, c.target)
 }
 
 func (c *call) warn(warnings ...string) { c.warnings = append(c.warnings, warnings...) }
@@ -160,7 +160,7 @@ func (c *call) forward(host string, o orders.Order) action {
 			return err
 		}
 		if err := c.Orders.Give(c.ctx, host, o); err != nil {
-			return fmt.Errorf("give the order to %s: %w", host, err)
+			return fmt.Errorf("send the request to %s: %w", host, err)
 		}
 		return nil
 	}

@@ -22,7 +22,7 @@ var StartExport = declare(Declaration{
 	Audit: logged("export", "began to export", "the disks of {guest}", opinfo.Data|opinfo.Exception),
 }, func(c *call, q *console.ExportRequest, _ *struct{}) (action, error) {
 	if fromOutside(c.r) {
-		return nil, console.Errorf(console.CodeRefused, "disks are exported only to the host that has the guest's replica: give this order there, as root")
+		return nil, console.Errorf(console.CodeRefused, "disks are exported only to the host that has the guest's replica: run this command there, as root")
 	}
 	limits, err := exports.Limits(q.RoomBytes, q.TimeoutSeconds)
 	if err != nil {
@@ -72,7 +72,7 @@ var StopExport = declare(Declaration{
 		return nil, err
 	}
 	if g.Exported() == nil {
-		return nil, console.Errorf(console.CodeRefused, "no export of the guest's disks is under way")
+		return nil, console.Errorf(console.CodeRefused, "no export of the guest's disks is in progress")
 	}
 	*x = *g.Exported()
 	return c.forward(x.Host, orders.Order{}), nil

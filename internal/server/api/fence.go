@@ -34,7 +34,7 @@ var TestFence = declare(Declaration{
 var ResetMember = declare(Declaration{
 	Name: "reset a member that is kept out", Route: "POST /api/v1/members/{name}/reset", Summary: "Release a host from quarantine",
 	Roles: staff,
-	Audit: logged("readmit", "readmitted", "the member {name}", 0),
+	Audit: logged("release", "released", "{name} from quarantine", 0),
 }, func(c *call, q *console.ResetMemberRequest, out *[]pact.Out) (_ action, err error) {
 	*out, err = c.d.Members().CheckReadmit(c.name)
 	return func() error { return c.d.Members().Readmit(c.ctx, c.name, q.Operator) }, err

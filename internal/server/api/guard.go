@@ -77,7 +77,7 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	case console.Visitor:
 		v = c
 	default:
-		return nil, nil, console.Errorf(console.CodeUnauthorized, "the connection is nobody's")
+		return nil, nil, console.Errorf(console.CodeUnauthorized, "the connection is not authenticated")
 	}
 	from := throttle.Address(v.RemoteAddr())
 	counted := from
@@ -125,7 +125,7 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	defer g.mu.Unlock()
 	if g.busy[u.Name] >= userBusyMax {
 		leave()
-		return nil, nil, tooMany(time.Second, "requests of user %s under way", u.Name)
+		return nil, nil, tooMany(time.Second, "requests of user %s in progress", u.Name)
 	}
 	g.busy[u.Name]++
 	return r, func() {
@@ -156,22 +156,22 @@ func (g *guard) permit(r *http.Request, e endpoint, u access.User, from string) 
 	}
 	attemptOf(r).turnedAway(r, u.Name)
 	g.refusals.user(refused(userPrefix+u.Name, r, from, fmt.Sprintf("not for the role %s", u.Role)), g.now())
-	return console.Errorf(console.CodeForbidden, "the role of %s is %s; %s", u.Name, u.Role, whose(e.allow))
+	return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s", u.Name, u.Role, whose(e.allow))
 }
 
 func whose(allow []access.Role) string {
 	if len(allow) == 0 {
-		return "this can be asked at the Unix socket of a member alone"
+		return "this is only available on a member's Unix socket"
 	}
 	names := make([]string, len(allow))
 	for i, r := range allow {
 		names[i] = string(r)
 	}
-	return "this is for: " + strings.Join(names, ", ")
+	return "this requires: " + strings.Join(names, ", ")
 }
 
 func tooMany(wait time.Duration, format string, a ...any) *console.Error {
-	e := console.Errorf(console.CodeTooMany, "too many %s; again in %v", fmt.Sprintf(format, a...), wait.Round(time.Millisecond))
+	e := console.Errorf(console.CodeTooMany, "too many %s; retry in %v", fmt.Sprintf(format, a...), wait.Round(time.Millisecond))
 	e.RetryAfter = wait
 	return e
 }
@@ -189,7 +189,7 @@ func headers(w http.ResponseWriter, e *console.Error) {
 // need says that one thing of what an endpoint does is for a role.
 func need(r *http.Request, role access.Role, what string) error {
 	if u, ok := r.Context().Value(callerKey{}).(access.User); ok && u.Role != role {
-		return console.Errorf(console.CodeForbidden, "the role of %s is %s; %s is for: %s", u.Name, u.Role, what, role)
+		return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s requires: %s", u.Name, u.Role, what, role)
 	}
 	return nil
 }
@@ -204,14 +204,14 @@ func sign(r *http.Request, request any) error {
 	}
 	if f.Kind() != reflect.String {
 		if isUser {
-			return console.Errorf(console.CodeFailed, "%T does not say who asks", request)
+			return console.Errorf(console.CodeFailed, "%T does not identify the caller", request)
 		}
 		return nil
 	}
 	if isUser {
 		f.SetString(userPrefix + u.Name)
 	} else if strings.HasPrefix(f.String(), userPrefix) || strings.HasPrefix(f.String(), access.MemberPrefix) {
-		return console.Errorf(console.CodeInvalid, "operator %q: names that begin with %q or %q are those of users with a token and of members", f.String(), userPrefix, access.MemberPrefix)
+		return console.Errorf(console.CodeInvalid, "operator %q: names that begin with %q or %q are reserved for API users and members", f.String(), userPrefix, access.MemberPrefix)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ var CreateGuest = declare(Declaration{
 		}
 		// Also where none is wanted: a former guest of that name may have left one.
 		if err := c.postObjective(c.ctx, q.Name, objective, q.Operator); err != nil {
-			return fmt.Errorf("the guest is created, and its objective is not set; give it with `pollux guest objective %s TIME`: %w", plain.Shell(q.Name), err)
+			return fmt.Errorf("the guest was created without its objective; set it with `pollux guest objective %s TIME`: %w", plain.Shell(q.Name), err)
 		}
 		c.response, err = c.among(c.d.Reports().Around(c.ctx, a, askTimeout), q.Name) // no other host has anything of a new guest
 		return err

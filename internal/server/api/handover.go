@@ -16,7 +16,7 @@ const handoverFor = 3 * time.Minute
 func (s *Server) handOver(r *http.Request) (any, error) {
 	session, has := sessionOf(r)
 	if !has {
-		return nil, console.Errorf(console.CodeInvalid, "there is no session to hand over: the request has shown a token")
+		return nil, console.Errorf(console.CodeInvalid, "there is no session to hand over: the request used a token")
 	}
 	now := s.guard.now()
 	if left := session.Until.Sub(now); left > handoverFor {

@@ -7,12 +7,12 @@ import (
 )
 
 var SetHardware = declare(Declaration{
-	Name: "set-hardware", Route: "POST /api/v1/guests/{name}/hardware", Summary: "Change a guest's memory, vCPUs, disks or network cards",
+	Name: "set-hardware", Route: "POST /api/v1/guests/{name}/hardware", Summary: "Change a guest's memory, vCPUs, disks or NICs",
 	Roles: admins, Level: 3, Overlap: overlap.HardwareChange, Task: activity.Plug,
 	Audit: logged("set", "set", "the hardware of {guest}[ to {hardware}][ (it was {before})]", 0),
 }, func(c *call, q *console.SetHardwareRequest, g *console.Guest) (_ action, err error) {
 	if q.Hardware.IsZero() {
-		return nil, console.Errorf(console.CodeInvalid, "nothing is to be changed: give memory_bytes, cpus, disk_bytes, cards, add_disks or another one of the change's fields")
+		return nil, console.Errorf(console.CodeInvalid, "nothing to change: set memory_bytes, cpus, disk_bytes, cards, add_disks or another field")
 	}
 	var matters bool
 	if c.conflict, matters = overlap.ForHardware(c.before, q.Hardware); !matters {

@@ -39,7 +39,7 @@ func historyQuery(v url.Values) (q console.HistoryQuery, err error) {
 		return q, console.Errorf(console.CodeInvalid, "about %q: the topics are %s", q.About, strings.Join(names, ", "))
 	}
 	if q.SinceReview && after != "" {
-		return q, console.Errorf(console.CodeInvalid, "since_review and after: one of them")
+		return q, console.Errorf(console.CodeInvalid, "since_review and after can't be combined")
 	}
 	if q.After, err = console.ParsePlaces(after); err == nil {
 		q.Before, err = console.ParsePlaces(before)

@@ -75,8 +75,8 @@ func guestMoves(all []members.Move) []console.GuestMove {
 var RemoveMember = declare(Declaration{
 	Name: "remove a member", Route: "DELETE /api/v1/members/{name}", Summary: "Remove or revoke a member",
 	Roles: admins, Confirm: "removing a member",
-	Audit:   logged("remove", "removed", "the member {name}", opinfo.Exception),
-	Aliases: aliases{"revoke a member": logged("revoke", "revoked", "the member {name}", opinfo.Exception)},
+	Audit:   logged("remove", "removed", "{name} from quarantine", opinfo.Exception),
+	Aliases: aliases{"revoke a member": logged("revoke", "revoked", "{name} from quarantine", opinfo.Exception)},
 }, func(c *call, q *console.RemoveMemberRequest, was *console.Member) (_ action, err error) {
 	members, remove := c.d.Members(), c.d.Members().Remove
 	m, _ := c.d.Node().Member(c.name)
@@ -93,7 +93,7 @@ var RemoveMember = declare(Declaration{
 var IssueToken = declare(Declaration{
 	Name: "issue a join token", Route: "POST /api/v1/tokens", Summary: "Create a join token for one machine",
 	Roles: admins,
-	Audit: logged("issue", "issued", "a token for a machine to join[ as {role}][ {name}]", opinfo.Exception),
+	Audit: logged("issue", "issued", "a join token[ for {role}][ {name}]", opinfo.Exception),
 }, func(c *call, q *console.TokenRequest, out *console.Token) (action, error) {
 	if err := invalid(names.Machine(q.Name)); err != nil {
 		return nil, err

@@ -46,18 +46,18 @@ func faultOf(q *console.FaultRequest) (f trials.Fault, err error) {
 		}
 	case "disk":
 		if f.Disk = q.Disk; q.Disk == nil {
-			return f, console.Errorf(console.CodeInvalid, "fault \"disk\": how it is to fail is missing (disk)")
+			return f, console.Errorf(console.CodeInvalid, "fault \"disk\": the field disk is required")
 		}
 	case "link":
 		if f.Link = q.Link; q.Link == nil {
-			return f, console.Errorf(console.CodeInvalid, "fault \"link\": how it is to fail is missing (link)")
+			return f, console.Errorf(console.CodeInvalid, "fault \"link\": the field link is required")
 		}
 	case "process":
 		if f.Process = q.Process; q.Process == nil {
-			return f, console.Errorf(console.CodeInvalid, "fault \"process\": how it is to fail is missing (process)")
+			return f, console.Errorf(console.CodeInvalid, "fault \"process\": the field process is required")
 		}
 	default:
-		return f, console.Errorf(console.CodeInvalid, "fault %q: memory, disk, link and process can be made to fail", q.Fault)
+		return f, console.Errorf(console.CodeInvalid, "fault %q: use memory, disk, link or process", q.Fault)
 	}
 	return f, nil
 }

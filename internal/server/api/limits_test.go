@@ -235,7 +235,7 @@ func TestSeconds(t *testing.T) {
 // Who comes through the Unix socket says who he is, but he can't be a user.
 func TestNobodyPlaysAUser(t *testing.T) {
 	b := openBooth(t)
-	if status, text := b.askLocally("POST", "/api/v1/users", `{"operator":"user:jane"}`); status != http.StatusBadRequest || !strings.Contains(text, "users with a token") {
+	if status, text := b.askLocally("POST", "/api/v1/users", `{"operator":"user:jane"}`); status != http.StatusBadRequest || !strings.Contains(text, "reserved for API users") {
 		t.Error(status, text)
 	}
 	if status, text := b.askLocally("POST", "/api/v1/users", `{"operator":"root"}`); status != http.StatusOK {

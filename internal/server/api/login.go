@@ -80,7 +80,7 @@ func (a *attempts) look(ctx context.Context) (done func(), err error) {
 	case a.looks <- struct{}{}:
 		return func() { <-a.looks }, nil
 	case <-ctx.Done():
-		return nil, tooMany(lookTime, "logins at once")
+		return nil, tooMany(lookTime, "concurrent logins")
 	}
 }
 
@@ -128,7 +128,7 @@ func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Sessi
 // check finds out who wants to log in, unless he has tried too often.
 func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
 	if q.Token == "" && (q.Name == "" || q.Password == "") {
-		return proof{}, console.Errorf(console.CodeInvalid, "give a name and a password, or a token")
+		return proof{}, console.Errorf(console.CodeInvalid, "enter a name and a password, or a token")
 	}
 	from, shares := addressOf(r), len(s.d.Node().Members())
 	refuse := func(wait time.Duration) (proof, error) {
@@ -190,7 +190,7 @@ func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, access.User
 	ctx, cancel := context.WithTimeout(r.Context(), listTime)
 	defer cancel()
 	if err := s.d.Users().ListSession(ctx, session.Grant, userSessionsMax); err != nil {
-		s.log.Warn("a session is not in the list of all members yet; it is good all the same", zap.String("user", p.user.Name), zap.Error(err))
+		s.log.Warn("a session is valid, but not replicated to all members yet", zap.String("user", p.user.Name), zap.Error(err))
 	}
 	return session, p.user, nil
 }
@@ -209,7 +209,7 @@ func (s *Server) tellLateSessions() {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), listTime)
 		if err := s.d.Users().TellLate(ctx); err != nil {
-			s.log.Debug("the others don't know all sessions yet; it is tried again", zap.Error(err))
+			s.log.Debug("not all sessions are replicated yet; retrying", zap.Error(err))
 		}
 		cancel()
 	}

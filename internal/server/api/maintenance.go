@@ -34,9 +34,9 @@ var SetMaintenance = declare(Declaration{
 	var window maintenanceplan.Window
 	switch {
 	case len(q.Note) > maintenance.NoteMax:
-		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; at most %d are possible", len(q.Note), maintenance.NoteMax)
+		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), maintenance.NoteMax)
 	case timed && !q.On:
-		return nil, console.Errorf(console.CodeInvalid, "until goes with on: without that the maintenance ends now")
+		return nil, console.Errorf(console.CodeInvalid, "until requires on: without it, maintenance ends now")
 	case !q.On:
 		return func() error { return members.EndMaintenance(c.ctx, c.name, q.Operator) }, members.CheckEndMaintenance(c.name)
 	case timed:
@@ -53,7 +53,7 @@ var SetMaintenance = declare(Declaration{
 		}
 		if timed {
 			if err := members.EndAt(c.ctx, c.name, window); err != nil {
-				return fmt.Errorf("%s is in maintenance, and that has no end yet; give the order again: %w", c.name, err)
+				return fmt.Errorf("%s is in maintenance, but its end time is not set; run the command again: %w", c.name, err)
 			}
 		}
 		if !wanted(q.Wait) {
@@ -74,7 +74,7 @@ func (s *Server) awaitEmpty(ctx context.Context, host string, limit time.Duratio
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s is in maintenance, and these guests still run there: %s. They leave as soon as their copies can go on", refusal.ErrTimeout, host, strings.Join(left, ", "))
+			return fmt.Errorf("%w: %s is in maintenance, and these guests still run there: %s. They move as soon as their replicas are ready", refusal.ErrTimeout, host, strings.Join(left, ", "))
 		case <-time.After(maintenanceLook):
 		}
 	}

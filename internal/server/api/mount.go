@@ -74,7 +74,7 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 	case a.status != http.StatusOK:
 		e := &console.Error{}
 		if json.Unmarshal(a.body.Bytes(), e) != nil || e.Code == "" {
-			return console.Errorf(console.CodeFailed, "%s %s was answered with status %d", method, path, a.status)
+			return console.Errorf(console.CodeFailed, "%s %s returned status %d", method, path, a.status)
 		}
 		return e
 	case a.lost != nil:
@@ -83,7 +83,7 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 		return nil
 	}
 	if err := json.Unmarshal(a.body.Bytes(), into); err != nil {
-		return console.Errorf(console.CodeFailed, "the answer to %s %s can't be read: %v", method, path, err)
+		return console.Errorf(console.CodeFailed, "the response to %s %s can't be read: %v", method, path, err)
 	}
 	return nil
 }

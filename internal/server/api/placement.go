@@ -37,7 +37,7 @@ var SetPlacement = declare(Declaration{
 	Roles: admins, Level: 3,
 	Audit: logged("switch", "switched", "placement on or off", 0),
 	Aliases: aliases{
-		"placement on":  logged("switch", "switched", "placement on[, with a patience of {patience_seconds} seconds]", 0),
+		"placement on":  logged("switch", "switched", "placement on[, with a host timeout of {patience_seconds} seconds]", 0),
 		"placement off": logged("switch", "switched", "placement off", 0),
 		"place":         logged("place", "began to place", "{guest}[: it {step}][, because {reason}]", 0),
 	},
@@ -45,7 +45,7 @@ var SetPlacement = declare(Declaration{
 	settings := c.d.Placer().Settings()
 	if settings.On = q.On; q.PatienceSeconds != 0 {
 		if d := seconds(q.PatienceSeconds); d < placer.PatienceLeast || d > placer.PatienceMost {
-			return nil, console.Errorf(console.CodeInvalid, "a patience of %v seconds: a host is waited for between a second and a week", q.PatienceSeconds)
+			return nil, console.Errorf(console.CodeInvalid, "patience of %v seconds: the wait for a lost host must be between a second and a week", q.PatienceSeconds)
 		}
 		settings.PatienceSeconds = q.PatienceSeconds
 	}
@@ -107,7 +107,7 @@ func (s *Server) checkPlaced(r *http.Request, q *console.CreateRequest) (a pact.
 func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, pact.CPUSpec, error) {
 	spec := q.Spec.Clone()
 	if len(spec.Hosts) > 0 {
-		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "a guest of the pool is given its hosts: leave spec.hosts out, and name those that it may have in its rule")
+		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "the cluster chooses the hosts of a pool guest: omit spec.hosts, and list the allowed hosts in its rule")
 	}
 	spec.Hosts = []string{s.d.Name()} // hosts are asked only about a spec that is one
 	spec.UserFiles = asksAsUser(r) && hosting.HasBootFiles(spec)
@@ -116,7 +116,7 @@ func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, pa
 		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "%v", err)
 	}
 	if _, exists := s.d.Node().Guest(q.Name); exists {
-		return nil, spec.CPU, console.Errorf(console.CodeExists, "there is a guest %q already", q.Name)
+		return nil, spec.CPU, console.Errorf(console.CodeExists, "guest %q already exists", q.Name)
 	}
 	if err := s.checkRule(r, q.Name, q.Pool); err != nil {
 		return nil, spec.CPU, err
@@ -134,7 +134,7 @@ func (s *Server) pool(r *http.Request, q *console.CreateRequest) error {
 		err = s.d.Placer().SetRule(r.Context(), a, q.Pool, q.Operator)
 	}
 	if err != nil {
-		return fmt.Errorf("the guest is created, and its hosts are fixed; give its rule with `pollux guest placement %s pool`: %w", plain.Shell(q.Name), err)
+		return fmt.Errorf("the guest was created with fixed hosts; set its rule with `pollux guest placement %s pool`: %w", plain.Shell(q.Name), err)
 	}
 	return nil
 }

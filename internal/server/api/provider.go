@@ -27,7 +27,7 @@ func setPending(h http.Header, value string, seconds int) {
 // toProvider sends the browser to the provider of single sign-on.
 func (s *Server) toProvider(r *http.Request) (any, error) {
 	if s.provider == nil {
-		return nil, console.Errorf(console.CodeInvalid, "there is no single sign-on here: login.oidc in pollux.toml")
+		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
 	}
 	if !sameSite(r) {
 		return nil, errOtherSite(r)
@@ -53,7 +53,7 @@ func (s *Server) toProvider(r *http.Request) (any, error) {
 // fromProvider begins the session of whom the provider has sent back.
 func (s *Server) fromProvider(r *http.Request) (any, error) {
 	if s.provider == nil {
-		return nil, console.Errorf(console.CodeInvalid, "there is no single sign-on here: login.oidc in pollux.toml")
+		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
 	}
 	var pending signon.Pending
 	if c, err := r.Cookie(pendingCookie); err == nil {
@@ -70,14 +70,14 @@ func (s *Server) fromProvider(r *http.Request) (any, error) {
 		return fail(http.StatusUnauthorized, signon.ErrNotBegun.Error())
 	}
 	if why := q.Get("error"); why != "" {
-		return fail(http.StatusUnauthorized, "the provider of single sign-on has refused: "+why+" "+q.Get("error_description"))
+		return fail(http.StatusUnauthorized, "the single sign-on provider refused: "+why+" "+q.Get("error_description"))
 	}
 	u, err := s.provider.Finish(r.Context(), cmp.Or(pending.Back, front(r)+providerBackPath), pending, q.Get("state"), q.Get("code"))
 	if err != nil {
 		return fail(http.StatusUnauthorized, err.Error())
 	}
 	if s.d.Users().Known(u.Name) {
-		return fail(http.StatusForbidden, "the cluster has a user "+u.Name+" of its own: log in with the password")
+		return fail(http.StatusForbidden, "the cluster has a local user "+u.Name+": log in with the password")
 	}
 	session, _, err := s.admit(r, proof{user: u, way: sessions.ByProvider})
 	if err != nil {

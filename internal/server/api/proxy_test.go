@@ -62,7 +62,7 @@ func TestALinkPutsNothingOnTheLoginPage(t *testing.T) {
 		return w.Body.String()
 	}
 	for name, p := range map[string]*signon.Pending{"no login": nil, "another login": {State: "T"}, "an empty one": {}} {
-		if text := shows(p); strings.Contains(text, "555") || !strings.Contains(text, "begin again") {
+		if text := shows(p); strings.Contains(text, "555") || !strings.Contains(text, "start again") {
 			t.Errorf("%s: %s", name, text)
 		}
 	}

@@ -107,7 +107,7 @@ func (s *Server) receivers(*http.Request) (any, error) {
 var AddReceiver = declare(Declaration{
 	Name: "add a receiver of alerts", Route: "POST /api/v1/receivers", Summary: "Add or replace an alert receiver",
 	Roles: admins, Level: 2, Secret: true,
-	Audit: logged("add", "added", "a receiver of alerts[, {name}]", 0),
+	Audit: logged("add", "added", "an alert receiver[, {name}]", 0),
 }, func(c *call, q *console.AddReceiverRequest, out *console.Receiver) (action, error) {
 	if q.Replace && q.KeepSecrets {
 		e, err := c.overview.Desk().Find(q.Name)
@@ -126,7 +126,7 @@ var AddReceiver = declare(Declaration{
 	*out = c.asReceiver(desk.Entry{Receiver: q.Receiver})
 	for _, guest := range q.Guests {
 		if _, exists := c.d.Node().Guest(guest); !exists {
-			c.warn(fmt.Sprintf("there is no guest %q: nobody is told of it until there is one", guest))
+			c.warn(fmt.Sprintf("there is no guest %q: no alerts are sent for it until it exists", guest))
 		}
 	}
 	return func() error { return c.overview.Desk().Add(c.ctx, q.Receiver, q.Replace, q.Operator) }, err
@@ -135,7 +135,7 @@ var AddReceiver = declare(Declaration{
 var RemoveReceiver = declare(Declaration{
 	Name: "remove a receiver of alerts", Route: "DELETE /api/v1/receivers/{name}", Summary: "Remove an alert receiver",
 	Roles: admins,
-	Audit: logged("remove", "removed", "a receiver of alerts[, {name}]", opinfo.Exception),
+	Audit: logged("remove", "removed", "an alert receiver[, {name}]", opinfo.Exception),
 }, func(c *call, q *console.RemoveReceiverRequest, out *console.Receiver) (action, error) {
 	e, err := c.overview.Desk().Find(c.name)
 	*out = c.asReceiver(e)
@@ -145,7 +145,7 @@ var RemoveReceiver = declare(Declaration{
 var TestReceiver = declare(Declaration{
 	Name: "test a receiver of alerts", Route: "POST /api/v1/receivers/{name}/test", Summary: "Send a test alert to a receiver",
 	Roles: staff, Secret: true,
-	Audit: logged("test", "tested", "a receiver of alerts[, {name}]", 0),
+	Audit: logged("test", "tested", "an alert receiver[, {name}]", 0),
 }, func(c *call, _ *console.TestReceiverRequest, out *console.ReceiverTest) (action, error) {
 	e, err := c.overview.Desk().Find(c.name)
 	out.Name, out.Member = e.Name, c.d.Name()

@@ -34,7 +34,7 @@ var CloneGuest = declare(Declaration{
 	Name: "copy", Route: "POST /api/v1/guests/{name}/clone", Summary: "Clone a guest",
 	Roles: admins, Level: 3, Overlap: overlap.Clone, Task: activity.Disks, anyGuest: true,
 	Audit:   logged("clone", "began to clone", "{guest}", opinfo.Data|opinfo.Exception),
-	Aliases: aliases{"clone": logged("make", "began to make", "the clone {guest}[ from {from}]", opinfo.Data|opinfo.Exception)},
+	Aliases: aliases{"clone": logged("create", "began to create", "the clone {guest}[ from {from}]", opinfo.Data|opinfo.Exception)},
 }, restore(hostinfo.JobClone))
 
 // restore is the check of a job that gives a guest disks.
@@ -45,11 +45,11 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 		case kind == hostinfo.JobRestore && (q.Directory == "" && q.Point == "" && q.At.IsZero() || q.Snapshot != ""):
 			return nil, console.Errorf(console.CodeInvalid, "a restore takes a restore point, a time or the directory of a backup, and no snapshot")
 		case !q.At.IsZero() && (q.Point != "" || q.Backup != 0), q.Point != "" && q.Backup != 0:
-			return nil, console.Errorf(console.CodeInvalid, "give only one of a restore point, a time and a backup number")
+			return nil, console.Errorf(console.CodeInvalid, "specify only one of a restore point, a time and a backup number")
 		case kind != hostinfo.JobRestore && (q.Directory != "" || q.Backup != 0 || !q.At.IsZero()):
-			return nil, console.Errorf(console.CodeInvalid, "a %s takes no backup: a restore does", kind)
+			return nil, console.Errorf(console.CodeInvalid, "a %s can't use a backup: use restore", kind)
 		case kind == hostinfo.JobRevert && (q.Snapshot == "" || q.As != ""):
-			return nil, console.Errorf(console.CodeInvalid, "a revert takes a snapshot, and makes no new guest: a clone does")
+			return nil, console.Errorf(console.CodeInvalid, "a revert needs a snapshot and creates no new guest: use clone for that")
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
@@ -63,7 +63,7 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 var CreateSnapshot = declare(Declaration{
 	Name: "snapshot", Route: "POST /api/v1/guests/{name}/snapshot", Summary: "Create a snapshot",
 	Roles: admins, Level: 3, Overlap: overlap.Snapshot, Task: activity.Disks,
-	Audit: logged("make", "began to make", "a snapshot[ {snapshot}] of {guest}", opinfo.Data),
+	Audit: logged("create", "began to create", "a snapshot[ {snapshot}] of {guest}", opinfo.Data),
 }, func(c *call, q *console.SnapshotRequest, out *console.DiskJobBegun) (action, error) {
 	keep := time.Duration(min(max(q.KeepSeconds, -1), restores.MaxKeep.Seconds()+1) * float64(time.Second)) // what is out of bounds stays so
 	return c.diskJob(out, guests.Wish{Host: q.Host, Order: restores.Order{
@@ -83,7 +83,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes,
 	}
 	if p.Pauses {
-		answer.Warnings = []string{"the guest has no replica, so it stands still while its memory is gone through"}
+		answer.Warnings = []string{"the guest has no replica, so it is paused while its memory is saved"}
 	}
 	if p.Spec != nil {
 		// Whoever can write where backups lie has named the boot files of their description, and he need not be root here.
@@ -94,7 +94,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 	}
 	c.warn(p.Warnings...)
 	for _, why := range p.Elsewhere {
-		c.warn("the backups of another host may be newer, and can't be looked at: " + why)
+		c.warn("the backups of another host may be newer, but can't be checked: " + why)
 	}
 	if c.danger, c.target = "", p.Guest; len(p.GivenUp) > 0 {
 		c.danger = p.GivenUp[0] + ": that"
@@ -130,8 +130,8 @@ func (s *Server) snapshots(r *http.Request) (any, error) {
 var ScheduleSnapshots = declare(Declaration{
 	Name: "schedule-snapshots", Route: "POST /api/v1/guests/{name}/snapshot-schedule", Summary: "Set or remove a guest's snapshot schedule",
 	Roles: admins, Level: 3,
-	Audit:   logged("set", "set", "the schedule for snapshots of {guest}", opinfo.Data),
-	Aliases: aliases{"unschedule-snapshots": logged("remove", "removed", "the schedule for snapshots of {guest}", 0)},
+	Audit:   logged("set", "set", "the snapshot schedule of {guest}", opinfo.Data),
+	Aliases: aliases{"unschedule-snapshots": logged("remove", "removed", "the snapshot schedule of {guest}", 0)},
 }, func(c *call, q *console.ScheduleSnapshotsRequest, out *console.SnapshotsScheduled) (_ action, err error) {
 	out.Schedule, err = c.Snapshots.Set(c.ctx, c.name, q.SnapshotPlan, q.Operator, true)
 	return func() (err error) {
@@ -164,7 +164,7 @@ func (s *Server) diskJobs(r *http.Request) (any, error) {
 	}
 	for i := range all {
 		if j := &all[i]; j.Done && j.Error == "" && j.Index > s.d.Node().Applied() { // the next order would not find the new guest here
-			j.Done, j.Final, j.Step = false, true, "waits until "+s.d.Name()+" has heard of it"
+			j.Done, j.Final, j.Step = false, true, "waiting for "+s.d.Name()+" to catch up"
 		}
 	}
 	return all, nil
@@ -173,7 +173,7 @@ func (s *Server) diskJobs(r *http.Request) (any, error) {
 var CancelDiskJob = declare(Declaration{
 	Name: "cancel-disk-job", Route: "POST /api/v1/guests/{name}/cancel", Summary: "Cancel a restore, revert, clone or snapshot",
 	Roles: admins, anyGuest: true,
-	Audit: logged("cancel", "cancelled", "the work on the disks of {guest}[ ({job})]", 0),
+	Audit: logged("cancel", "cancelled", "the disk job of {guest}[ ({job})]", 0),
 }, func(c *call, q *console.CancelRequest, j *console.DiskJob) (_ action, err error) {
 	guest := cmp.Or(q.For, c.name)
 	*j, err = c.Restores.CheckCancel(c.ctx, guest)

@@ -174,14 +174,14 @@ var turnedAway = []struct {
 	code   console.Code
 	says   string
 }{
-	{"nobody", http.StatusUnauthorized, console.CodeUnauthorized, "show a user's token"},
-	{"a wrong token", http.StatusUnauthorized, console.CodeUnauthorized, "the token is not good"},
-	{"a removed user", http.StatusUnauthorized, console.CodeUnauthorized, "the token is not good"},
-	{"an ended token", http.StatusUnauthorized, console.CodeUnauthorized, "the token of user late ended on 2001-09-09 01:46 UTC"},
-	{"viewer", http.StatusForbidden, console.CodeForbidden, "the role of viewer is viewer; this is for: "},
-	{"auditor", http.StatusForbidden, console.CodeForbidden, "the role of auditor is auditor; this is for: "},
-	{"operator", http.StatusForbidden, console.CodeForbidden, "the role of operator is operator; this is for: "},
-	{"administrator", http.StatusForbidden, console.CodeForbidden, "the role of administrator is administrator; this is for: "},
+	{"nobody", http.StatusUnauthorized, console.CodeUnauthorized, "authentication required: send a user token"},
+	{"a wrong token", http.StatusUnauthorized, console.CodeUnauthorized, "invalid token"},
+	{"a removed user", http.StatusUnauthorized, console.CodeUnauthorized, "invalid token"},
+	{"an ended token", http.StatusUnauthorized, console.CodeUnauthorized, "the token of user late expired on 2001-09-09 01:46 UTC"},
+	{"viewer", http.StatusForbidden, console.CodeForbidden, "the role of viewer is viewer; this requires: "},
+	{"auditor", http.StatusForbidden, console.CodeForbidden, "the role of auditor is auditor; this requires: "},
+	{"operator", http.StatusForbidden, console.CodeForbidden, "the role of operator is operator; this requires: "},
+	{"administrator", http.StatusForbidden, console.CodeForbidden, "the role of administrator is administrator; this requires: "},
 	{"the Unix socket", 0, "", ""}, // is never turned away
 }
 

@@ -55,9 +55,9 @@ func checkWords(what, text string) error {
 	case strings.TrimSpace(text) == "":
 		return console.Errorf(console.CodeInvalid, "%s is missing", what)
 	case len(text) > notary.TextMax:
-		return console.Errorf(console.CodeInvalid, "%s has %d bytes; at most %d are possible", what, len(text), notary.TextMax)
+		return console.Errorf(console.CodeInvalid, "%s has %d bytes; the limit is %d", what, len(text), notary.TextMax)
 	case plain.Text(text) != text:
-		return console.Errorf(console.CodeInvalid, "%s has characters that can't be seen: give one line of text", what)
+		return console.Errorf(console.CodeInvalid, "%s has unprintable characters: specify one line of text", what)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func checkWords(what, text string) error {
 var AcceptLog = declare(Declaration{
 	Name: "accept a member's log", Route: "POST /api/v1/seals/accept", Summary: "Accept a change to a member's logs, with a reason",
 	Roles: admins, Quiet: true,
-	Audit: logged("accept", "accepted", "what a member has done to its log[, {name}]", 0),
+	Audit: logged("accept", "accepted", "the changes to a member's log[, {name}]", 0),
 }, func(c *call, q *console.AcceptRequest, out *console.Accepted) (action, error) {
 	if err := checkWords("the reason", q.Reason); err != nil {
 		return nil, err
@@ -93,10 +93,10 @@ var ArchiveLogs = declare(Declaration{
 		c.response = page(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", c.op.stream.Media)
 			if err := contents.Write(taken{w, r}); err != nil {
-				c.log.Warn("an archive breaks off", zap.Error(err))
+				c.log.Warn("an archive download was interrupted", zap.Error(err))
 				panic(http.ErrAbortHandler) // the caller notices that it is not complete
 			}
 		})
 		return err
-	}, checkWords("what the archive is for", q.For)
+	}, checkWords("the archive's purpose", q.For)
 })

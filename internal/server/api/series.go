@@ -21,7 +21,7 @@ func lastMinutes(r *http.Request, unsaid time.Duration) (time.Duration, error) {
 	}
 	minutes, err := strconv.Atoi(text)
 	if err != nil || minutes < 1 || minutes > seriesMinutesMax {
-		return 0, console.Errorf(console.CodeInvalid, "minutes=%s: give a whole number from 1 to %d", text, seriesMinutesMax)
+		return 0, console.Errorf(console.CodeInvalid, "minutes=%s: specify a whole number from 1 to %d", text, seriesMinutesMax)
 	}
 	return time.Duration(minutes) * time.Minute, nil
 }

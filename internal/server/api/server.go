@@ -190,9 +190,9 @@ func explain(err error) *console.Error {
 	code := console.CodeFailed
 	switch {
 	case errors.Is(err, consensus.ErrUnknown):
-		return console.Errorf(console.CodeUnknown, "nobody can say yet whether it was committed; look at the status before you ask again (%v)", err)
+		return console.Errorf(console.CodeUnknown, "it is not yet known whether the change was committed; check the status before you retry (%v)", err)
 	case errors.Is(err, consensus.ErrNoQuorum):
-		return console.Errorf(console.CodeNoQuorum, "no majority of the voters can be reached, nothing was changed (%v)", err)
+		return console.Errorf(console.CodeNoQuorum, "the cluster has no quorum, nothing was changed (%v)", err)
 	case errors.Is(err, consensus.ErrForbidden), errors.Is(err, refusal.ErrRefused):
 		code = console.CodeRefused
 	case errors.Is(err, refusal.ErrNoGuest):

@@ -53,7 +53,7 @@ func sameSite(r *http.Request) bool {
 // errOtherSite refuses what sameSite does not take.
 func errOtherSite(r *http.Request) error {
 	if origin, err := url.Parse(r.Header.Get("Origin")); err == nil && origin.Host != "" && r.Header.Get("Sec-Fetch-Site") == "" {
-		return console.Errorf(console.CodeForbidden, "the request comes from a page of %q and asks for %q: if that is the same member, a proxy between has changed the header Host (nginx: proxy_set_header Host $http_host)", origin.Host, r.Host)
+		return console.Errorf(console.CodeForbidden, "the request's origin is %q, but its host is %q: if both are the same member, a proxy has changed the Host header (nginx: proxy_set_header Host $http_host)", origin.Host, r.Host)
 	}
 	return console.Errorf(console.CodeForbidden, "the request comes from a page of another site")
 }
@@ -102,7 +102,7 @@ const sessionHeader = "Pollux-Session"
 func (s *Server) whoAmI(r *http.Request) (any, error) {
 	c, is := CallerOf(r)
 	if !is {
-		return nil, console.Errorf(console.CodeInvalid, "who comes by the Unix socket needs no session")
+		return nil, console.Errorf(console.CodeInvalid, "a caller on the Unix socket needs no session")
 	}
 	if session, has := sessionOf(r); has {
 		return asSession(session, access.User{Name: c.Name, Role: c.Role}), nil
@@ -113,7 +113,7 @@ func (s *Server) whoAmI(r *http.Request) (any, error) {
 func (s *Server) logout(r *http.Request) (any, error) {
 	session, has := sessionOf(r)
 	if !has {
-		return nil, console.Errorf(console.CodeInvalid, "there is no session to end: the request has shown a token")
+		return nil, console.Errorf(console.CodeInvalid, "there is no session to end: the request used a token")
 	}
 	c, _ := CallerOf(r)
 	s.d.Operators().RecordAnyway(r.Context(), userPrefix+c.Name, "", "log out", map[string]any{"session": session.ID})
@@ -122,7 +122,7 @@ func (s *Server) logout(r *http.Request) (any, error) {
 		if !errors.Is(err, consensus.ErrNoQuorum) {
 			return nil, err
 		}
-		return nil, console.Errorf(console.CodeNoQuorum, "no majority of the voters can be reached. %s does not take it any more; the others won't as soon as there is a majority, or after %s if nobody uses it", s.d.Name(), session.Until.UTC().Format("15:04 UTC"))
+		return nil, console.Errorf(console.CodeNoQuorum, "the cluster has no quorum. %s no longer accepts the session; the others will reject it once there is quorum, or after %s without use", s.d.Name(), session.Until.UTC().Format("15:04 UTC"))
 	}
 	return withCookie{asSession(session, access.User{Name: c.Name, Role: c.Role}), nil}, nil
 }

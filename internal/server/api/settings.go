@@ -13,14 +13,16 @@ import (
 var Settings = []*Setting{
 	setting[console.SetModeRequest, pact.OutputMode]{
 		Setting: Setting{Flag: "mode", Type: "mode",
-			Help: "how the guest's answers leave: checkpoints, or lockstep (the replica runs too while that makes answers quicker, which takes processors of its host)",
-			Details: `  checkpoints      each answer waits until the replica has the state that led to it
-  lockstep         the replica runs too while that pays, and an answer leaves as soon as both copies have given it
-  always-lockstep  the same, whether it pays or not: for measurements and tests
+			Help: "replication mode: checkpoints, or lockstep (the replica also runs while that lowers latency, which uses CPUs on its host)",
+			Details: `  checkpoints      hold each response until the replica has acknowledged it
+  lockstep         also run the replica while that lowers latency, and
+                   release a response as soon as both have produced it
+  always-lockstep  use lockstep even if it is slower, for benchmarks and tests
 
---dry-run says how many processors lockstep takes. "pollux guest status" says what it saves.`,
-			Form: SettingForm{Title: "Checkpoints or lockstep", Group: ProtectionSettings, Field: "mode", Label: "Mode",
-				Notice: "In lockstep %[1]s runs on its copy's host too while that makes its answers quicker, and takes as much processor time there as on its own. With always-lockstep it does so whether that pays or not."}},
+--dry-run shows how many CPUs lockstep uses. "pollux guest status" shows the latency it saves.`,
+			Form: SettingForm{Title: "Replication mode", Group: ProtectionSettings, Field: "mode", Label: "Mode",
+				Notice: "In lockstep %[1]s also runs on its replica's host while that lowers latency, and uses as much CPU time there as on the primary. " +
+					"With always-lockstep it does so even if that is slower."}},
 		event: "set-mode", key: "mode", noun: "the mode", summary: "Set the replication mode",
 		text: oneOf(pact.CheckOutputMode, pact.OutputModes()...), send: (*console.Client).SetMode, warnings: modeWarnings,
 		get:     func(s pact.Spec) pact.OutputMode { return s.Mode.Named() },
@@ -35,22 +37,22 @@ var Settings = []*Setting{
 	}.declare(),
 	setting[console.SetSlowRequest, uint32]{
 		Setting: Setting{Flag: "on-slow-replica", Type: "policy",
-			Help: "what becomes of a guest whose replica can't keep up: throttle (it waits), or drop=TIME (after that long it goes on unprotected for a while)",
-			Form: SettingForm{Title: "When the other host is slow", Group: ProtectionSettings, Field: "milliseconds", Label: "Milliseconds", Zero: "it always waits for its copy",
-				Notice: "%[1]s waits for its copy. After this time it goes on without, and is unprotected for a while."}},
-		event: "set-slow", key: "drop_replica_ms", noun: "the milliseconds of patience with a slow replica", summary: "Set what happens when the replica can't keep up",
-		text: durationText("throttle", "drop=", "give throttle, or drop= and a time between 1s and 24h, like drop=10s"), form: numberText(1), send: (*console.Client).SetSlow,
+			Help: "action when the replica can't keep up: throttle (slow the guest down), or drop=TIME (after that long, continue temporarily unprotected)",
+			Form: SettingForm{Title: "Slow replica timeout", Group: ProtectionSettings, Field: "milliseconds", Label: "Milliseconds", Zero: "it always waits for its replica",
+				Notice: "%[1]s waits for a slow replica. After this time it continues without it, and is temporarily unprotected."}},
+		event: "set-slow", key: "drop_replica_ms", noun: "the slow replica timeout", summary: "Set what happens when the replica can't keep up",
+		text: durationText("throttle", "drop=", "specify throttle, or drop= and a time between 1s and 24h, like drop=10s"), form: numberText(1), send: (*console.Client).SetSlow,
 		get:     func(s pact.Spec) uint32 { return s.DropReplicaMS },
 		value:   func(q *console.SetSlowRequest) *uint32 { return &q.DropReplicaMS },
 		command: func(ms uint32) pact.Command { return pact.Command{Kind: pact.SetSlow, DropReplicaMS: ms} },
 	}.declare(),
 	setting[console.SetStartAfterRequest, []string]{
 		Setting: Setting{Flag: "start-after", Type: ListType,
-			Help:    "the guests that are to be up before this one starts: names separated by commas, or none",
-			Details: "It applies when both are to start, as after a power cut. When their hosts shut down they stop in the opposite order.",
-			Form: SettingForm{Title: "Start order", Group: LifecycleSettings, Field: "start_after", Label: "Guests that are up before", Help: "Names with commas between them",
+			Help:    "guests that must be running before this one starts: comma-separated names, or none",
+			Details: "The order applies when guests start together, such as after a power failure. When their hosts shut down, they stop in reverse order.",
+			Form: SettingForm{Title: "Start order", Group: LifecycleSettings, Field: "start_after", Label: "Start after", Help: "Comma-separated guest names",
 				Notice: "%[1]s starts after these guests, and stops before them."}},
-		event: "set-start-after", key: "start_after", noun: "the predecessors", summary: "Set the guests that start before this one",
+		event: "set-start-after", key: "start_after", noun: "the start dependencies", summary: "Set the guests that start before this one",
 		text: namesText, form: namesField, send: (*console.Client).SetStartAfter,
 		get:     func(s pact.Spec) []string { return s.StartAfter },
 		value:   func(q *console.SetStartAfterRequest) *[]string { return &q.StartAfter },
@@ -59,22 +61,22 @@ var Settings = []*Setting{
 	}.declare(),
 	setting[console.SetStopRequest, uint32]{
 		Setting: Setting{Flag: "stop-timeout", Type: "time",
-			Help:    "how long the guest may take to shut down, from the power button to force: 1s to 24h, or default (as its host is configured)",
-			Details: `It applies to "pollux guest stop", to the shutdown of the host, and to a stop that is under way.`,
-			Form: SettingForm{Title: "Time to shut down", Group: LifecycleSettings, Field: "seconds", Label: "Seconds", Zero: "as the host's configuration says",
-				Notice: "%[1]s is stopped by force if it needs longer than this after its power button."}},
-		event: "set-stop", key: "stop_ms", noun: "the milliseconds for a shutdown", summary: "Set the shutdown timeout",
-		text: durationText("default", "", "give default, or a time between 1s and 24h, like 5m"), form: numberText(1000), send: (*console.Client).SetStop,
+			Help:    "time to wait for a graceful shutdown before forcing the guest off: 1s to 24h, or default (the host's setting)",
+			Details: `It applies to "pollux guest stop", to a host shutdown, and to a stop that is in progress.`,
+			Form: SettingForm{Title: "Shutdown timeout", Group: LifecycleSettings, Field: "seconds", Label: "Seconds", Zero: "the host's default",
+				Notice: "%[1]s is forced off if it has not shut down within this time."}},
+		event: "set-stop", key: "stop_ms", noun: "the shutdown timeout", summary: "Set the shutdown timeout",
+		text: durationText("default", "", "specify default, or a time between 1s and 24h, like 5m"), form: numberText(1000), send: (*console.Client).SetStop,
 		get:     func(s pact.Spec) uint32 { return s.StopMS },
 		value:   func(q *console.SetStopRequest) *uint32 { return &q.StopMS },
 		command: func(ms uint32) pact.Command { return pact.Command{Kind: pact.SetStop, StopMS: ms} },
 	}.declare(),
 	setting[console.SetPanicRequest, pact.PanicPolicy]{
 		Setting: Setting{Flag: "on-panic", Type: "string",
-			Help: "what becomes of a guest that has crashed, panicked or starved its watchdog: restart, stop or keep (for a dump)",
+			Help: "action when the guest crashes, panics or its watchdog expires: restart, stop or keep (pause it for a dump)",
 			Form: SettingForm{Title: "After a crash", Group: LifecycleSettings, Field: "on_panic", Label: "What happens",
-				Notice: "When the kernel of %[1]s has crashed, it boots again, is stopped, or stands still for a dump."}},
-		event: "set-panic", key: "on_panic", noun: "what follows a crash", summary: "Set what happens when a guest crashes",
+				Notice: "When the kernel of %[1]s crashes, the guest is restarted, stopped, or paused for a dump."}},
+		event: "set-panic", key: "on_panic", noun: "the crash action", summary: "Set what happens when a guest crashes",
 		text: oneOf(pact.CheckPanic, "restart", "stop", "keep"), send: (*console.Client).SetPanic,
 		get:     func(s pact.Spec) pact.PanicPolicy { return s.OnPanic },
 		value:   func(q *console.SetPanicRequest) *pact.PanicPolicy { return &q.OnPanic },
@@ -82,11 +84,11 @@ var Settings = []*Setting{
 	}.declare(),
 	setting[console.SetPoweroffRequest, pact.PoweroffPolicy]{
 		Setting: Setting{Flag: "on-poweroff", Type: "string",
-			Help:    "what happens when the guest powers itself off: stop (with an alarm) or restart",
+			Help:    "action when the guest powers itself off: stop (with an alarm) or restart",
 			Details: "A guest that an operator has stopped stays off either way.",
 			Form: SettingForm{Title: "After a power-off", Group: LifecycleSettings, Field: "on_poweroff", Label: "What happens",
 				Notice: "When %[1]s powers itself off, it stays off with an alarm, or is started again."}},
-		event: "set-poweroff", key: "on_poweroff", noun: "what follows a power-off", summary: "Set what happens when a guest powers itself off",
+		event: "set-poweroff", key: "on_poweroff", noun: "the power-off action", summary: "Set what happens when a guest powers itself off",
 		text: oneOf(pact.CheckPoweroff, "stop", "restart"), send: (*console.Client).SetPoweroff,
 		get:     func(s pact.Spec) pact.PoweroffPolicy { return s.OnPoweroff.Named() },
 		value:   func(q *console.SetPoweroffRequest) *pact.PoweroffPolicy { return &q.OnPoweroff },
@@ -94,11 +96,10 @@ var Settings = []*Setting{
 	}.declare(),
 	setting[console.SetSwitchControlRequest, bool]{
 		Setting: Setting{Flag: "switch-control", Type: "string",
-			Help: "whether all network cards of the guest may send frames that switches act upon, like spanning tree and LACP: on or off",
-			Details: `"on" is for a guest that bridges or is a switch itself, and whose hosts are on switch ports that allow it: others are disabled by
-such a frame. switch-control in --net of "pollux guest create" allows it for one card.`,
-			Form: SettingForm{Title: "Frames for switches", Group: HardwareSettings, Field: "frames", Label: "Such frames",
-				Notice: "Frames of spanning tree, LACP and the like leave %[1]s, or are dropped. A switch that gets them may disable the host's port."}},
+			Help:    "whether the guest's NICs may send switch control frames, like spanning tree and LACP: on or off",
+			Details: `Use "on" for a guest that acts as a bridge or switch, if its hosts' switch ports allow it: otherwise such a frame can disable the port. switch-control in --net of "pollux guest create" allows it for one NIC.`,
+			Form: SettingForm{Title: "Switch control frames", Group: HardwareSettings, Field: "frames", Label: "Control frames",
+				Notice: "Spanning tree, LACP and similar frames from %[1]s are forwarded or dropped. A switch that receives them may disable the host's port."}},
 		event: "set-switch-control", key: "switch_control", noun: "the switch control", summary: "Allow or block a guest's switch control frames",
 		text: boolText("on", "off"), form: boolText("leave the guest", "are dropped"), send: (*console.Client).SetSwitchControl,
 		get: func(s pact.Spec) bool {
@@ -108,7 +109,7 @@ such a frame. switch-control in --net of "pollux guest create" allows it for one
 		command: func(on bool) pact.Command { return pact.Command{Kind: pact.SetSwitch, SwitchControl: on} },
 		check: func(c *call, _ bool) error {
 			if len(c.before.Spec.Nets) == 0 {
-				return console.Errorf(console.CodeRefused, "guest %s has no network card", c.name)
+				return console.Errorf(console.CodeRefused, "guest %s has no NIC", c.name)
 			}
 			return nil
 		},
@@ -121,12 +122,12 @@ func modeWarnings(s pact.Spec) []string {
 	case !s.Mode.Runs():
 		return nil
 	case len(s.Nets) == 0:
-		return []string{"the guest has no network card, so lockstep gains nothing"}
+		return []string{"the guest has no NIC, so lockstep gains nothing"}
 	}
-	all := []string{fmt.Sprintf("in lockstep the guest runs on its replica's host too, and takes as much processor time there as on its own: up to %d of its processors. "+
-		"It has checkpoints again while that host needs them for its own guests", s.CPUs)}
+	all := []string{fmt.Sprintf("in lockstep the guest also runs on its replica's host, and uses as much CPU time there as on the primary: up to %d CPUs. "+
+		"It falls back to checkpoints while that host needs them for its own guests", s.CPUs)}
 	if s.Mode == pact.AlwaysLockstep {
-		all = append(all, "with always-lockstep it stays in lockstep also where that makes it slower")
+		all = append(all, "with always-lockstep it stays in lockstep even if that makes it slower")
 	}
 	return all
 }

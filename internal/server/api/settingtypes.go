@@ -71,8 +71,12 @@ type setting[Q, V any] struct {
 func (s setting[Q, V]) declare() *Setting {
 	var zero V
 	kind := s.command(zero).Kind
+	unit := ""
+	if strings.HasSuffix(s.key, "_ms") {
+		unit = ":ms"
+	}
 	d := Declaration{Name: s.event, Route: "POST /api/v1/guests/{name}/" + s.Flag, Summary: s.summary, Roles: admins, Level: kind.Level(),
-		Audit: logged("set", "set", s.noun+" of {guest}[ to {"+s.key+"}][ (it was {before})]", 0)}
+		Audit: logged("set", "set", s.noun+" of {guest}[ to {"+s.key+unit+"}][ (it was {before"+unit+"})]", 0)}
 	if string(kind) != s.event { // other members log the Raft entry under its kind
 		d.Aliases = aliases{string(kind): d.Audit}
 	}
@@ -174,7 +178,7 @@ func numberText(unit float64) syntax[uint32] {
 func ParseNumber(text string, unit float64) (float64, error) {
 	n, err := strconv.ParseFloat(strings.Replace(strings.TrimSpace(text), ",", ".", 1), 64)
 	if err != nil || !(n >= 0 && n <= 1e9) { // also rejects NaN
-		return 0, console.Errorf(console.CodeInvalid, "%q is no number from 0 on", text)
+		return 0, console.Errorf(console.CodeInvalid, "%q is not a non-negative number", text)
 	}
 	if unit > 1 {
 		n = math.Round(n * unit)

@@ -44,7 +44,7 @@ func inTurn(ctx context.Context) bool { return ctx.Value(inTurnKey{}) == true }
 var OrderSeveral = declare(Declaration{
 	Name: "order several guests", Route: "POST /api/v1/guest-orders", Summary: "Run one command on several guests, by name or tag",
 	Roles: staff,
-	Audit: logged("give", "gave", "several guests an order[: {verb} {guests:text}][ (tag {tag})]", 0),
+	Audit: logged("run", "ran", "a command on several guests[: {verb} {guests:text}][ (tag {tag})]", 0),
 }, func(c *call, q *console.SeveralRequest, out *console.Several) (action, error) {
 	guests, err := c.chosen(q)
 	if err != nil {
@@ -55,7 +55,7 @@ var OrderSeveral = declare(Declaration{
 	}
 	return func() error {
 		if q.Interrupts() && !slices.Equal(eachOnce(q.Confirm), guests) {
-			return console.Errorf(console.CodeNeedsConfirmation, "to %s several guests has to be confirmed with their names, which are: %s", q.Order, plain.Some(guests, namesPerRecord))
+			return console.Errorf(console.CodeNeedsConfirmation, "to %s several guests, confirm with their names: %s", q.Order, plain.Some(guests, namesPerRecord))
 		}
 		*out = c.runSeveral(guests, q)
 		return nil
@@ -95,7 +95,7 @@ func (c *call) runSeveral(guests []string, q *console.SeveralRequest) console.Se
 				defer func() { <-places }()
 				defer step()
 				if why := context.Cause(goesOn); why != nil {
-					out.Guests[i] = console.GuestOutcome{Guest: name, Error: console.Errorf(console.CodeRefused, "it was left out: %v", why)}
+					out.Guests[i] = console.GuestOutcome{Guest: name, Error: console.Errorf(console.CodeRefused, "it was skipped: %v", why)}
 					return
 				}
 				out.Guests[i] = c.orderOne(r, name, &each)
@@ -121,13 +121,13 @@ func (s *Server) chosen(q *console.SeveralRequest) ([]string, error) {
 	}
 	switch severalOrders := slices.Sorted(maps.Keys(severalRequests("", q))); {
 	case !slices.Contains(severalOrders, q.Order):
-		return invalid("order %q: several guests can get %s", plain.Short(q.Order, nameBytes), strings.Join(severalOrders, ", "))
+		return invalid("order %q: the commands for several guests are %s", plain.Short(q.Order, nameBytes), strings.Join(severalOrders, ", "))
 	case (q.Force || q.TimeoutSeconds != 0) && q.Order != "stop":
 		return invalid("force and timeout_seconds are for a stop")
 	case (q.Host != "" || q.Drill != "") && q.Order != "switchover":
 		return invalid("host and drill are for a switchover")
 	case (len(q.Guests) == 0) == (q.Tag == ""):
-		return invalid("name the guests, or a tag that they have: one of both")
+		return invalid("specify either guest names or a tag")
 	}
 	guests := q.Guests
 	if q.Tag != "" {
@@ -135,7 +135,7 @@ func (s *Server) chosen(q *console.SeveralRequest) ([]string, error) {
 			return invalid("%v", err)
 		}
 		if !s.d.Node().Current() {
-			return nil, console.Errorf(console.CodeNoQuorum, "this daemon has not heard from the cluster since its start, and does not know which guests have the tag")
+			return nil, console.Errorf(console.CodeNoQuorum, "this daemon has not reached the cluster since it started, and does not know which guests have the tag")
 		}
 		for _, a := range s.d.Node().Guests() {
 			if slices.Contains(s.d.Guests().Register.Labels(&a).Tags, q.Tag) {
@@ -148,9 +148,9 @@ func (s *Server) chosen(q *console.SeveralRequest) ([]string, error) {
 	case len(guests) == 0:
 		return nil, console.Errorf(console.CodeNoSuchGuest, "no guest has the tag %s", q.Tag)
 	case len(guests) > severalMax:
-		return invalid("these are %d guests; one order is for at most %d", len(guests), severalMax)
+		return invalid("%d guests are selected; the limit for one command is %d", len(guests), severalMax)
 	case i >= 0:
-		return invalid("%q is no guest's name", plain.Short(guests[i], nameBytes))
+		return invalid("%q is not a valid guest name", plain.Short(guests[i], nameBytes))
 	}
 	return guests, nil
 }

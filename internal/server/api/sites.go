@@ -81,8 +81,8 @@ func (c *call) changeSite(out *[]console.Site, change func(context.Context, site
 
 var TakeOverSite = declare(Declaration{
 	Name: "take-over-site", Route: "POST /api/v1/sites/{name}/takeover", Summary: "Restore and start the guests of a lost site",
-	Roles: admins, Confirm: "a takeover, which is safe only if the site is off,", Task: activity.SiteTakeover,
-	Audit: logged("take over", "began to take over", "the guests of a site[, {site}]", opinfo.Data|opinfo.Exception),
+	Roles: admins, Confirm: "a site failover, which is safe only if the site is off,", Task: activity.SiteTakeover,
+	Audit: logged("fail over", "began to fail over", "the guests of a site[, {site}]", opinfo.Data|opinfo.Exception),
 }, func(c *call, q *console.SiteTakeoverRequest, out *console.SiteTakeover) (action, error) {
 	t, err := c.Sites.Find(c.name)
 	if err != nil {
@@ -103,14 +103,14 @@ var TakeOverSite = declare(Declaration{
 	case len(steps) == 0:
 		return nil, console.Errorf(console.CodeRefused, "no copy has arrived from %s", t.Name)
 	case len(failures) == len(steps) && !q.DryRun: // a dry run lists them, with the age of each copy
-		return nil, console.Errorf(console.CodeRefused, "no guest can be taken over; %s", strings.Join(failures, "; "))
+		return nil, console.Errorf(console.CodeRefused, "no guest can be failed over; %s", strings.Join(failures, "; "))
 	case since < heardLately:
-		c.warn(fmt.Sprintf("%s was not off %v ago: it has called here", t.Name, since.Round(time.Second)))
+		c.warn(fmt.Sprintf("%s was still running %v ago: it contacted this site", t.Name, since.Round(time.Second)))
 	}
 	return func() error {
 		for _, step := range steps {
 			if step.Waits() && step.Older && !slices.Contains(q.AcceptOlder, step.Guest) {
-				return console.Errorf(console.CodeNeedsConfirmation, "%s: %s. Repeat the takeover and accept the older copy (accept_older)", step.Guest, step.Warnings[0])
+				return console.Errorf(console.CodeNeedsConfirmation, "%s: %s. Repeat the site failover and accept the older copy (accept_older)", step.Guest, step.Warnings[0])
 			}
 		}
 		return c.Sites.TakeOver(c.ctx, t, steps, q.Operator)
@@ -155,11 +155,11 @@ func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from 
 		}
 	}
 	if p.Spec == nil {
-		return p, nil, errors.New("a guest of this name is here already, and stays as it is")
+		return p, nil, errors.New("a guest with this name already exists here, and is left unchanged")
 	}
 	for i, n := range p.Spec.Nets {
 		if p.Spec.Nets[i].Bridge = q.Bridges[n.Bridge]; q.Bridges[n.Bridge] == "" {
-			return p, nil, fmt.Errorf("say which bridge here stands for its bridge %s", plain.Shell(n.Bridge))
+			return p, nil, fmt.Errorf("map its bridge %s to a local bridge", plain.Shell(n.Bridge))
 		}
 	}
 	p.Spec.UserFiles = true // another site has named them

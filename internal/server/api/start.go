@@ -29,7 +29,7 @@ const (
 func (c *call) warnIfHindered(host string) {
 	if c.dryRun && !c.before.Runs() {
 		if why := c.hinders(c.ctx, c.before, host); why != "" {
-			c.warn("the guest does not start until this is mended: " + why)
+			c.warn("the guest does not start until this is fixed: " + why)
 		}
 	}
 }
@@ -87,10 +87,10 @@ func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string,
 		}
 		if ctx.Err() != nil || down >= downLooks && w.WaitSeconds == 0 {
 			if hinders != "" {
-				return console.Errorf(console.CodeTimeout, "the start is ordered, and can't be carried out until this is mended: %s", hinders)
+				return console.Errorf(console.CodeTimeout, "the start is recorded, but can't proceed until this is fixed: %s", hinders)
 			}
 			if down > 0 {
-				return console.Errorf(console.CodeTimeout, "the start is ordered, and nobody can carry it out: %s", h.Alarm(a))
+				return console.Errorf(console.CodeTimeout, "the start is recorded, but no host can run the guest: %s", h.Alarm(a))
 			}
 			return err
 		}
@@ -111,7 +111,7 @@ var StartGuest = declare(Declaration{
 }, func(c *call, q *console.StartRequest, g *console.Guest) (action, error) {
 	o := guests.StartOptions{Host: q.Host, Loss: q.AcceptLoss, HostsOff: q.HostsOff, Inconsistent: q.AcceptInconsistent, Operator: q.Operator, InTurn: inTurn(c.ctx)}
 	if o.Loss != "" {
-		if err := need(c.r, AcceptLoss.Roles[0], "to accept a loss"); err != nil {
+		if err := need(c.r, AcceptLoss.Roles[0], "accepting data loss"); err != nil {
 			return nil, err
 		}
 		o.Host = cmp.Or(o.Host, c.d.Name())

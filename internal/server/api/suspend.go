@@ -61,9 +61,9 @@ func (s *Server) comesToRest(ctx context.Context, w console.Wait, before pact.As
 		case g.State == health.Suspended:
 			return nil
 		case settled && g.Primary != "":
-			return console.Errorf(console.CodeFailed, "the guest is not suspended: it goes on on %s", g.Primary)
+			return console.Errorf(console.CodeFailed, "the guest is not suspended: it continues on %s", g.Primary)
 		case settled:
-			return console.Errorf(console.CodeFailed, "the guest is not suspended: it is %s (%s)", g.State, cmp.Or(g.Detail, "it has ended before"))
+			return console.Errorf(console.CodeFailed, "the guest is not suspended: it is %s (%s)", g.State, cmp.Or(g.Detail, "it had already stopped"))
 		}
 	}
 }

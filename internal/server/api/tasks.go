@@ -63,15 +63,15 @@ var StopTask = declare(Declaration{
 	}
 	i := slices.IndexFunc(all, func(t console.Task) bool { return t.ID == c.r.PathValue("id") })
 	if i < 0 {
-		return nil, console.Errorf(console.CodeRefused, "there is no task %q, or it is over: `pollux tasks` lists them", plain.Short(c.r.PathValue("id"), nameBytes))
+		return nil, console.Errorf(console.CodeRefused, "task %q was not found, or has finished: `pollux tasks` lists them", plain.Short(c.r.PathValue("id"), nameBytes))
 	}
 	switch *t = all[i]; {
 	case !t.Open():
-		return nil, console.Errorf(console.CodeRefused, "the task to %s does not run: its state is %s", t.Text, t.State)
+		return nil, console.Errorf(console.CodeRefused, "the task to %s is not running: its state is %s", t.Text, t.State)
 	case t.Stop == nil:
 		return nil, console.Errorf(console.CodeRefused, "the task to %s can't be stopped: %s", t.Text, t.Unstoppable)
 	case t.Stop.Role == access.Administrator:
-		err = need(c.r, access.Administrator, "to stop this task")
+		err = need(c.r, access.Administrator, "stopping this task")
 	}
 	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace {
 		return func() error { return c.d.StopOrder(c.ctx, t.Member, t.ID, c.operator) }, err

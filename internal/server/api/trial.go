@@ -8,7 +8,7 @@ import (
 var RunTrial = declare(Declaration{
 	Name: "trial", Route: "POST /api/v1/trials", Summary: "Run a test guest for as long as the request lasts",
 	Roles: admins,
-	Audit: logged("make", "made", "a guest for a trial", 0),
+	Audit: logged("create", "created", "a test guest", 0),
 }, func(c *call, q *console.TrialRequest, _ *struct{}) (action, error) {
 	spec := c.Trials.Spec(q.With, pact.NetSpec{MAC: q.MAC, Bridge: q.Bridge}, q.Address)
 	if err := c.Trials.Check(q.Name, spec); err != nil {

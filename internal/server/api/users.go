@@ -49,7 +49,7 @@ var AddUser = declare(Declaration{
 	case q.Password == "":
 		return func() error { return withToken(out)(c.d.Users().Add(c.ctx, q.Name, q.Role, q.Expires, q.Operator)) }, err
 	case !q.Expires.IsZero():
-		return nil, console.Errorf(console.CodeInvalid, "a token can end, a password can't")
+		return nil, console.Errorf(console.CodeInvalid, "only a token can expire, not a password")
 	}
 	out.Logins = []string{console.LoginPassword}
 	return func() error {
@@ -75,7 +75,7 @@ var RenewUser = declare(Declaration{
 	Audit: logged("renew", "renewed", "the token of {name}", opinfo.Users|opinfo.Exception),
 }, func(c *call, q *console.RenewUserRequest, out *console.NewUser) (action, error) {
 	if q.Never && !q.Expires.IsZero() {
-		return nil, console.Errorf(console.CodeInvalid, "the token ends at a time or never, not both")
+		return nil, console.Errorf(console.CodeInvalid, "a token can't both have an expiry date and never expire")
 	}
 	overlap := usualOverlap
 	if q.OverlapSeconds != 0 {

@@ -70,7 +70,7 @@ func BenchmarkLook(b *testing.B) {
 
 // Pages share a view, which stays as it is: each of their users reads in it what he may know.
 func TestPagesShareAView(t *testing.T) {
-	ended := alarms.New(alarms.Alarm{Code: alarms.TokenEnded, Subject: "joe", Text: "the token of user joe has ended", Remedy: "renew it"})
+	ended := alarms.New(alarms.Alarm{Code: alarms.TokenEnded, Subject: "joe", Text: "the token of user joe expired", Remedy: "renew it"})
 	text := sentences([]alarms.Alarm{ended})
 	v := &overview.View{Alarms: []alarms.Alarm{ended}, Readiness: readiness.Cluster{Sentence: "All is well."}}
 	s := &Server{guard: newGuard(nil, func(string, map[string]any) {}), latest: func(context.Context) (*overview.View, error) { return v, nil }}

@@ -32,7 +32,7 @@ var PlanMaintenance = declare(Declaration{
 var CancelMaintenance = declare(Declaration{
 	Name: "call maintenance off", Route: "DELETE /api/v1/members/{name}/maintenance-window", Summary: "Cancel a maintenance window that has not begun",
 	Roles: staff,
-	Audit: logged("call off", "called off", "the maintenance of {name}", 0),
+	Audit: logged("cancel", "cancelled", "the maintenance of {name}", 0),
 }, func(c *call, q *console.CallOffMaintenanceRequest, out *console.PlannedMaintenance) (action, error) {
 	w, err := c.d.Members().CheckCallOff(c.name)
 	if err == nil {

@@ -48,7 +48,7 @@ func wayBack(cfg *config.Config, role pki.Role, why error) string {
 	if errors.Is(why, pki.ErrEnded) {
 		return fmt.Sprintf("%v. If the clock is wrong, set it. If not, %s: nothing else changes", why, join)
 	}
-	return fmt.Sprintf("%v. It runs no guest and has no vote. To take it back, %s. Its old state, disks of guests included, is put aside then: look whether it has something that the others miss", why, join)
+	return fmt.Sprintf("%v. It runs no guest and has no vote. To add it again, %s. Its old state, including guest disks, is then moved aside: check whether it has data that the others lack", why, join)
 }
 
 // standApart tells why this machine has no place in its cluster until it has one, or ctx ends.
@@ -56,7 +56,7 @@ func (p Program) standApart(ctx context.Context, cfg *config.Config, role pki.Ro
 	if errors.Is(why, pki.ErrEnded) {
 		err := pki.Revive(cfg.PKIDir())
 		if err == nil {
-			log.Warn("this machine's certificate had ended; it has the CA's key, and has signed another one", zap.Error(why))
+			log.Warn("this machine's certificate had expired; it has the CA's key, and has signed a new one", zap.Error(why))
 			return nil
 		}
 		if !errors.Is(err, pki.ErrNoIssuer) {
@@ -64,7 +64,7 @@ func (p Program) standApart(ctx context.Context, cfg *config.Config, role pki.Ro
 		}
 	}
 	text := wayBack(cfg, role, why)
-	log.Error("this machine takes no part in its cluster", zap.String("why", text))
+	log.Error("this machine is not active in its cluster", zap.String("why", text))
 	api, err := p.serveApart(cfg, role, text, log)
 	if err != nil {
 		return errors.Join(why, err)
@@ -80,7 +80,7 @@ func (p Program) standApart(ctx context.Context, cfg *config.Config, role pki.Ro
 		case <-t.C:
 		}
 	}
-	log.Info("this machine may have a place in a cluster again; the daemon starts anew")
+	log.Info("this machine may be a cluster member again; the daemon is restarting")
 	return api.Close()
 }
 
@@ -120,13 +120,13 @@ func joinAgain(ctx context.Context, cfg *config.Config, token string) (c *pki.Cl
 	}
 	fresh := filepath.Join(cfg.StateDir, joiningDir)
 	if err := os.RemoveAll(fresh); err != nil { // of a join that was cut off
-		return nil, "", "", fmt.Errorf("make room for new certificates: %w", err)
+		return nil, "", "", fmt.Errorf("create the directory for new certificates: %w", err)
 	}
 	if c, issuer, err = pki.Join(ctx, fresh, cfg.Name, token); err != nil {
 		return nil, "", "", err
 	}
 	if former, err = putAside(cfg, fresh); err != nil {
-		return nil, "", "", fmt.Errorf("the cluster has let this machine in, but its old state can't be put aside: %w; the token is used up: put that right, and join with another one", err)
+		return nil, "", "", fmt.Errorf("the cluster has admitted this machine, but its old state can't be moved aside: %w; the token is used up: fix the cause, and join with a new one", err)
 	}
 	return c, issuer, former, nil
 }
@@ -164,13 +164,13 @@ func movable(dir, parent string) error {
 	if err := syscall.Lstat(dir, &in); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("look at %s: %w", dir, err)
+		return fmt.Errorf("inspect %s: %w", dir, err)
 	}
 	if err := syscall.Stat(parent, &out); err != nil {
-		return fmt.Errorf("look at %s: %w", parent, err)
+		return fmt.Errorf("inspect %s: %w", parent, err)
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) == 0 || in.Dev == out.Dev {
 		return err
 	}
-	return fmt.Errorf("%s is a file system of its own, so that the old disks of guests can't be put aside: move what is in it elsewhere, and join then", dir)
+	return fmt.Errorf("%s is a separate file system, so the old guest disks can't be moved aside: move its contents elsewhere, then join", dir)
 }

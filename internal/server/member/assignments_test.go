@@ -29,7 +29,7 @@ func witnessHasSeenAll(t *testing.T, w *machine) {
 			t.Fatalf("record %d is of term %d:\n%s", i, term, all)
 		}
 	}
-	if changes[0] != "create" || !slices.Contains(changes, "switchover") || !strings.Contains(all, "the cluster let b take g over from a") {
+	if changes[0] != "create" || !slices.Contains(changes, "switchover") || !strings.Contains(all, "the cluster approved the failover of g from a to b") {
 		t.Errorf("the witness's record:\n%s", all)
 	}
 }

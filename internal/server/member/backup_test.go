@@ -79,7 +79,7 @@ func TestBackupAndHardware(t *testing.T) {
 	dir := empty("series")
 	for i, host := range []string{"", "", "a"} {
 		is, on, err := backup(dir, host)
-		if err != nil || is.Error != "" || len(strings.Split(is.Note, "\n")) != len(s.Disks) || strings.Contains(is.Note, "the whole disk") != (i == 0) {
+		if err != nil || is.Error != "" || len(strings.Split(is.Note, "\n")) != len(s.Disks) || strings.Contains(is.Note, "full backup") != (i == 0) {
 			t.Fatalf("%+v, %v", is, err)
 		}
 		for n := range s.Disks {

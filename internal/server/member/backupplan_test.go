@@ -102,8 +102,8 @@ func TestBackupPlan(t *testing.T) {
 	p := newPlanned(t)
 	ctx := t.Context()
 	for want, plan := range map[string]console.BackupPlan{
-		"no such file": {Directory: p.dir + "/unmounted", When: "every 1h"}, "system's own": {Directory: "/etc", When: "every 1h"},
-		"no host of the guest": {Directory: p.dir, When: "every 1h", Host: "w"}, "write it like": {Directory: p.dir, When: "nightly"},
+		"no such file": {Directory: p.dir + "/unmounted", When: "every 1h"}, "system or hidden directory": {Directory: "/etc", When: "every 1h"},
+		"not one of the guest": {Directory: p.dir, When: "every 1h", Host: "w"}, "write it like": {Directory: p.dir, When: "nightly"},
 	} {
 		if _, err := p.set(plan); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", plan, err, want)

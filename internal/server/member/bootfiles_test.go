@@ -104,7 +104,7 @@ func TestBootFiles(t *testing.T) {
 	b.start()
 	b.eventually("an alarm says so while the replica is still there", func() bool {
 		s, err := a.client.Status(ctx)
-		return err == nil && strings.Contains(strings.Join(s.Alarms, "\n"), "b: guest g could not start here again")
+		return err == nil && strings.Contains(strings.Join(s.Alarms, "\n"), "b: guest g would be unable to restart or")
 	})
 	if g := a.sees("protected", protectedBy("a", "b")); g.State == "" {
 		t.Errorf("%+v", g)

@@ -149,9 +149,9 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	p.press("g")
 	p.says("g is protected")
 	p.picture("guest")
-	p.press("Move to the other host")
-	p.says("Move to the other host: g?")
-	p.press("Move to the other host")
+	p.press("Switch over")
+	p.says("Switch over: g?")
+	p.press("Switch over")
 	p.says("a takes over if b is lost.")
 	a.sees("it has moved", protectedBy("b", "a"))
 
@@ -162,8 +162,8 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	p.says("live")
 	b.stop()
 	killAll(b)
-	p.says("b does not answer")
-	p.says("g runs without protection")
+	p.says("b is not responding")
+	p.says("g is running unprotected")
 	where, err := chromedp.Run(p.ctx, chromedp.Location())
 	if err != nil || !strings.HasPrefix(where, "https://"+a.cfg.APIAddress+"/guests/g") {
 		t.Errorf("the page is %s: %v", where, err)

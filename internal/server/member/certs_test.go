@@ -97,7 +97,7 @@ func TestRenewal(t *testing.T) {
 	ends(t, a, b)
 	b.start()
 	s, err := b.client.Status(ctx)
-	if err != nil || !strings.Contains(s.Apart, "certificate has ended") || !strings.Contains(s.Apart, "`pollux token b --role host`") || !slices.Contains(s.Alarms, s.Apart) {
+	if err != nil || !strings.Contains(s.Apart, "certificate has expired") || !strings.Contains(s.Apart, "`pollux token b --role host`") || !slices.Contains(s.Alarms, s.Apart) {
 		t.Errorf("b does not say what is wrong: %+v %v", s, err)
 	}
 	if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, pki.ErrEnded) {
@@ -341,7 +341,7 @@ func TestTheKeyAndItsCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const once, nowhere = "the CA's key exists only on a", "no machine has the CA's key"
+	const once, nowhere = "the CA's key exists only on a", "no member has the CA's key"
 	for _, m := range []*machine{a, b, w} {
 		m.eventually("an alarm", func() bool { return strings.Contains(m.alarms(), once) })
 	}

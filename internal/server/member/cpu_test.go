@@ -154,7 +154,7 @@ func TestACPUForBothHosts(t *testing.T) {
 	// A host that knows nothing of its CPU is no host for a guest.
 	b.burns()
 	restart(b, func() (cpu.Host, error) { return cpu.Host{}, errors.New("no KVM here") })
-	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "h", Spec: spec()}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "b has not told what its CPU can do") {
+	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "h", Spec: spec()}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "b has not reported its CPU features") {
 		t.Errorf("a host without KVM: %v", err)
 	}
 }

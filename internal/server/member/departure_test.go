@@ -34,7 +34,7 @@ func TestSnapshotsAndPlansOfALeavingHost(t *testing.T) {
 		contains(replace(true).Warnings, want)
 		p.ok(nil, os.Rename(p.dir+".away", p.dir))
 	}
-	withoutDirectory("planned backups of guest g may fail")
+	withoutDirectory("scheduled backups of guest g may fail")
 	plan := *p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }).Plan
 	plan.Host = "b"
 	p.ok(p.set(plan))

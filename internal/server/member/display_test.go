@@ -103,7 +103,7 @@ func lacksScreen(t *testing.T, m *machine) {
 			t.Errorf("%s: %v", why, err)
 		}
 	}
-	refused("does not run")
+	refused("is not running")
 	var r console.SetHardwareRequest
 	r.Screen = new(bool)
 	if _, err := m.client.SetHardware(t.Context(), "g", r); err != nil {

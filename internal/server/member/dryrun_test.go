@@ -164,7 +164,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	d.accepts("agent", "g", `"command":"ping"`)
 	d.accepts("/guest-orders", "", `"order":"protect","guests":["g"]`)
 	d.accepts("snapshot", "g", `"snapshot":"one"`)
-	a.task("make a snapshot one of g", activity.Done)
+	a.task("create a snapshot one of g", activity.Done)
 	d.refuses("snapshot", "g", `"snapshot":"one"`)
 	d.refuses("revert", "g", `"snapshot":"one","confirm":"g"`)
 	d.once("delete-snapshot", "g", `"snapshot":"one"`)

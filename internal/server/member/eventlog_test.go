@@ -73,7 +73,9 @@ func TestLogrotateTakesTheEventLog(t *testing.T) {
 		if err := a.token("y"); err != nil {
 			t.Errorf("an order after that: %v", err)
 		}
-		a.eventually("it is an alarm", func() bool { return strings.Contains(a.alarms(), "somebody has taken the event log away") })
+		a.eventually("it is an alarm", func() bool {
+			return strings.Contains(a.alarms(), "the event log was moved or truncated by another program")
+		})
 		a.stop()
 		a.start()
 		s, err := audit.Verify(log)

@@ -137,7 +137,7 @@ func TestAWordAgainstTheAgents(t *testing.T) {
 	ctx := t.Context()
 	loseBoth(t, g, a, b)
 	order := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", HostsOff: []string{"a"}, Operator: "op", Confirm: "g"}
-	if _, err := b.client.Start(ctx, "g", order); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "says that a is on") {
+	if _, err := b.client.Start(ctx, "g", order); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "reports that a is on") {
 		t.Errorf("a word against the agent's: %v", err)
 	}
 	if r, err := b.client.TestFence(ctx, console.FenceTestRequest{Host: "a", Off: true, EvenPrimary: true, Confirm: "a", Operator: "op"}); err != nil || r.Power != "off" || power(t, dir) != "off" {

@@ -57,16 +57,16 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 			words []string
 		}{
 			"a bridge that no host has": {lan, console.CodeRefused, []string{`a: network card 0: this host has no bridge "br-a"`, `b: network card 0: this host has no bridge "br-b"`, "ip link add"}},
-			"too much memory":           {with(func(s *pact.Spec) { s.MemoryBytes = pact.MaxMemoryBytes }), console.CodeRefused, []string{"a and b: the guest is to have 4 TiB of memory, and this host has "}},
-			"a host that nobody knows":  {with(func(s *pact.Spec) { s.Hosts[1] = "z" }), console.CodeInvalid, []string{`"z" is no host of this cluster`, "a and b"}},
-			"a witness":                 {with(func(s *pact.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is no host of this cluster`, "witness"}},
+			"too much memory":           {with(func(s *pact.Spec) { s.MemoryBytes = pact.MaxMemoryBytes }), console.CodeRefused, []string{"a and b: the guest needs 4 TiB of memory, but this host has "}},
+			"a host that nobody knows":  {with(func(s *pact.Spec) { s.Hosts[1] = "z" }), console.CodeInvalid, []string{`"z" is not a host of this cluster`, "a and b"}},
+			"a witness":                 {with(func(s *pact.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is not a host of this cluster`, "witness"}},
 		} {
 			_, err := w.client.Create(ctx, console.CreateRequest{Name: "g", Spec: try.spec, DryRun: dry})
 			says(t, what, err, try.code, try.words...)
 		}
 	}
 	many := with(func(s *pact.Spec) { s.CPUs = pact.MaxCPUs })
-	if g, err := a.client.Create(ctx, console.CreateRequest{Name: "many", Spec: many, DryRun: true}); err != nil || runtime.NumCPU() < pact.MaxCPUs && !strings.Contains(strings.Join(g.Warnings, "\n"), "a and b: the guest is to have 64 processors") {
+	if g, err := a.client.Create(ctx, console.CreateRequest{Name: "many", Spec: many, DryRun: true}); err != nil || runtime.NumCPU() < pact.MaxCPUs && !strings.Contains(strings.Join(g.Warnings, "\n"), "a and b: the guest has 64 vCPUs") {
 		t.Errorf("many processors: %+v %v", g, err)
 	}
 
@@ -74,9 +74,9 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	uplinktest.Bridge(t, "br-a")
 	lan.Hosts = []string{"b", "a"}
 	_, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: lan, Start: true})
-	says(t, "a start without a bridge", err, console.CodeRefused, "b is to start the guest, and can't: ", `"br-b"`)
+	says(t, "a start without a bridge", err, console.CodeRefused, "b would start the guest, but can't: ", `"br-b"`)
 	g, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: lan})
-	if err != nil || len(g.Warnings) != 1 || !strings.Contains(g.Warnings[0], "no protection until this is mended: b: ") {
+	if err != nil || len(g.Warnings) != 1 || !strings.Contains(g.Warnings[0], "is unprotected until this is fixed: b: ") {
 		t.Fatalf("%+v %v", g, err)
 	}
 	start := func() error {
@@ -87,7 +87,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		t.Errorf("a dry run of the start: %+v %v", g, err)
 	}
 	err = start()
-	says(t, "start", err, console.CodeTimeout, "the start is ordered", `b: network card 0: this host has no bridge "br-b"`)
+	says(t, "start", err, console.CodeTimeout, "the start is recorded", `b: network card 0: this host has no bridge "br-b"`)
 	uplinktest.Bridge(t, "br-b")
 	if err := start(); err != nil {
 		t.Errorf("once there is a bridge: %v", err)
@@ -98,7 +98,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	// More memory is judged as that of a new guest.
 	for _, dry := range []bool{true, false} {
 		_, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{MemoryBytes: pact.MaxMemoryBytes}, DryRun: dry})
-		says(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, and this host has ")
+		says(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, but this host has ")
 	}
 	if g, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: pact.MaxCPUs}}); err != nil || runtime.NumCPU() < pact.MaxCPUs && len(g.Warnings) != 1 || g.Spec.CPUs != pact.MaxCPUs {
 		t.Errorf("more processors than there are: %+v %v", g, err)

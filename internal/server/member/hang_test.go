@@ -213,6 +213,6 @@ func TestATakeoverWhateverHangs(t *testing.T) {
 		t.Errorf("the takeover took %v", after)
 	}
 	b.eventually("it says what is wrong", func() bool {
-		return strings.Contains(b.alarms(), "this daemon's log is not kept")
+		return strings.Contains(b.alarms(), "this daemon's log can't be written")
 	})
 }

@@ -73,6 +73,6 @@ func TestEventsAsTheyAreInTheLog(t *testing.T) {
 		t.Errorf("as a list: %+v, %v", events, err)
 	}
 	a.eventually("it is an alarm", func() bool {
-		return strings.Contains(a.alarms(), "the event log is not as it was written (events.jsonl: event ")
+		return strings.Contains(a.alarms(), "the event log was modified (events.jsonl: event ")
 	})
 }

@@ -47,7 +47,7 @@ func (m *machine) givesHosts(hosts ...string) {
 	m.t.Helper()
 	m.eventually("the guest has other hosts", func() bool {
 		err := m.setHosts(hosts...)
-		if err != nil && !isCode(err, console.CodeUnavailable) && !isCode(err, console.CodeTimeout) && !strings.Contains(err.Error(), "does not answer") {
+		if err != nil && !isCode(err, console.CodeUnavailable) && !isCode(err, console.CodeTimeout) && !strings.Contains(err.Error(), "is not responding") {
 			m.t.Fatal(err)
 		}
 		return err == nil
@@ -77,7 +77,7 @@ func TestNewServer(t *testing.T) {
 	}
 	a.counts(2)
 	began := time.Now()
-	protect("b does not answer", "guest hosts g a,")
+	protect("b is not responding", "guest hosts g a,")
 	if took := time.Since(began); took > limit/2 {
 		t.Errorf("it took %v", took)
 	}
@@ -192,7 +192,7 @@ func TestRemoveTheOnlyCopy(t *testing.T) {
 	remove("b", "guest g", "current disk is on b", "guest start g", "member revoke b")
 	// Nor while all others could not decide anything.
 	b.stop()
-	remove("w", "without w there is no majority", "b,")
+	remove("w", "without w there is no quorum", "b,")
 }
 
 // A host is replaced for all its guests at once: as far as that can be done, and the rest when the order is given again.

@@ -61,7 +61,7 @@ func TestAGuestLeavesForAHostThatIsKeptOut(t *testing.T) {
 	}
 	on := console.MaintenanceRequest{On: true, DryRun: true}
 	if plan, err := w.client.Maintain(ctx, "b", on); err != nil || !slices.ContainsFunc(plan.Guests, func(f console.GuestFate) bool {
-		return f.Guest == "ehr" && strings.HasPrefix(f.Step, "goes to a")
+		return f.Guest == "ehr" && strings.HasPrefix(f.Step, "moves to a")
 	}) {
 		t.Errorf("maintenance of b: %+v %v", plan, err)
 	}

@@ -101,6 +101,6 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { _ = syscall.Kill(int(b.pid.Load()), syscall.SIGCONT) })
-	says("runs without protection") // b says nothing all the while
-	says("b does not answer")
+	says("is running unprotected") // b says nothing all the while
+	says("b is not responding")
 }

@@ -51,7 +51,7 @@ func TestMaintenance(t *testing.T) {
 	a.stop()
 	killAll(a)
 	w.finds("g", "is alone", func(g *console.Guest) bool { return g.Mode == pact.Solo && g.Primary == "b" })
-	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a does not answer") {
+	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a is not responding") {
 		t.Errorf("maintenance of the last host: %v", err)
 	}
 	a.start()
@@ -62,7 +62,7 @@ func TestMaintenance(t *testing.T) {
 	if g.State != "solo" || len(g.Processes) != 1 {
 		t.Errorf("%+v", g)
 	}
-	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "guest g: it runs on b alone") {
+	if _, err := w.client.Maintain(ctx, "b", on); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "guest g: it runs on b without a replica") {
 		t.Errorf("maintenance of the host with the only copy: %v", err)
 	}
 
@@ -105,7 +105,7 @@ func TestMaintenanceWithAThirdHost(t *testing.T) {
 	}
 	w.make("g", three, protectedBy("a", "b"))
 	m, err := w.client.Maintain(t.Context(), "b", console.MaintenanceRequest{On: true})
-	if err != nil || len(m.Guests) != 1 || m.Guests[0].Alone || !m.Guests[0].ReplicaMoves || !strings.Contains(m.Guests[0].Step, "stays on a, and gets its copy on c") {
+	if err != nil || len(m.Guests) != 1 || m.Guests[0].Alone || !m.Guests[0].ReplicaMoves || !strings.Contains(m.Guests[0].Step, "stays on a, and gets a replica on c") {
 		t.Fatalf("%+v %v", m, err)
 	}
 	w.sees("another replica", protectedBy("a", "c"))

@@ -73,7 +73,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 		waits = nil
 		if isApart(err) {
 			if ctx.Err() != nil { // its stop has not failed, whether the word came a moment before or after it
-				log.Warn("this machine takes no part in its cluster", zap.Error(err))
+				log.Warn("this machine is not active in its cluster", zap.Error(err))
 				return nil
 			}
 			if err := p.standApart(ctx, cfg, role, err, manager, log); err != nil || ctx.Err() != nil {
@@ -91,7 +91,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 		if !barred && !errors.Is(err, consensus.ErrStalled) && !errors.Is(err, consensus.ErrReverted) || ctx.Err() != nil {
 			return err
 		}
-		log.Warn("the daemon starts anew; guests go on", zap.Error(err))
+		log.Warn("the daemon is restarting; guests keep running", zap.Error(err))
 		wait := anewPause
 		switch {
 		case barred:
@@ -117,7 +117,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waits error, manager *manager, log *zap.Logger) (err error) {
 	for _, dir := range []string{cfg.StateDir, cfg.GuestsDir(), cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("make the daemon's directories: %w", advise(err))
+			return fmt.Errorf("create the daemon's directories: %w", advise(err))
 		}
 	}
 	// The socket first: another daemon in the same run_dir is found out before anything is touched.
@@ -161,7 +161,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 	case <-ctx.Done():
 		defer manager.ends()()
 		d.Evacuation().Leave()
-		log.Info("daemon ends; what runs here goes on")
+		log.Info("daemon is stopping; guests keep running")
 	case err = <-d.GivenUp(): // the machine has no place in the cluster any more, and the daemon stays to say so
 	case err = <-d.Stalled():
 	}
@@ -172,9 +172,9 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 func advise(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w: run it as root, or as the user whom state_dir and run_dir belong to", err)
+		return fmt.Errorf("%w: run it as root, or as the owner of state_dir and run_dir", err)
 	case durable.NoRoom(err):
-		return fmt.Errorf("%w: make room there and do it again", err)
+		return fmt.Errorf("%w: free up disk space there and try again", err)
 	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("%w: state_dir and run_dir must be directories that can be written", err)
 	}

@@ -113,7 +113,7 @@ func TestAllMembersMove(t *testing.T) {
 	b.start()
 	w.start()
 	w.catchesUp()
-	if _, err := Recover(t.Context(), a.cfg, RecoverOrder{Lost: []string{"b", "w"}, Loss: "all", Operator: "op"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "that is a majority") {
+	if _, err := Recover(t.Context(), a.cfg, RecoverOrder{Lost: []string{"b", "w"}, Loss: "all", Operator: "op"}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "which is a quorum") {
 		t.Errorf("a goes on alone though the others are there: %v", err)
 	}
 	a.start()
@@ -184,7 +184,7 @@ func TestACopyOfAMember(t *testing.T) {
 	twin.tries()
 	for _, m := range []*machine{a, w} {
 		m.eventually("it is an alarm", func() bool {
-			return strings.Contains(m.alarms(), "b runs at "+b.cfg.ClusterAddress+", and a copy of it was started at "+twin.cfg.ClusterAddress)
+			return strings.Contains(m.alarms(), "b runs at "+b.cfg.ClusterAddress+", and a clone of it was started at "+twin.cfg.ClusterAddress)
 		})
 	}
 	together(t, a, b, w)
@@ -213,11 +213,11 @@ func TestAWitnessThatIsStartedElsewhere(t *testing.T) {
 			}
 			heard := w.underSystemd()
 			w.tries()
-			b.eventually("it says what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w was copied or moved, or may have been") })
+			b.eventually("it says what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w may have been copied or moved") })
 			w.tellsManager(heard, "this member's state was copied or moved")
 			w.eventually("it says itself what it waits for", func() bool {
 				s, err := w.client.Status(t.Context())
-				return err == nil && strings.Contains(s.Apart, "It takes part once these have answered: a")
+				return err == nil && strings.Contains(s.Apart, "It becomes active once these members have responded: a")
 			})
 			w.stop() // which is no failure
 			w.tries()

@@ -39,7 +39,7 @@ func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 		t.Fatalf("the guest does not start: %v", err)
 	}
 	says := func(g *console.Guest, host, address string) bool {
-		return strings.Contains(g.Detail, host+": no interface of this machine has "+address)
+		return strings.Contains(g.Detail, host+": no local interface has "+address)
 	}
 	g := a.sees("it runs alone, and both hosts say why", func(g *console.Guest) bool {
 		return g.Mode == pact.Solo && says(g, "a", "10.78.2.1") && says(g, "b", "10.78.2.2")

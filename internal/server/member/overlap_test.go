@@ -70,7 +70,7 @@ func TestOverlappingOperations(t *testing.T) {
 	p.ok(backup(false))
 	p.copies("b")
 	running = overlap.Running{Operation: overlap.Backup, Host: "b"}
-	refusal = "a backup of g is under way on b: wait for it, or cancel it with `pollux backup stop g`"
+	refusal = "a backup of g is in progress on b: wait for it, or cancel it with `pollux backup stop g`"
 	check(overlap.Backup, "b", backup)
 	check(overlap.Clone, "b", func(dry bool) (any, error) { return c.Clone(ctx, "g", console.RestoreRequest{As: "x", DryRun: dry}) })
 	snapshot("s", "b")
@@ -87,7 +87,7 @@ func TestOverlappingOperations(t *testing.T) {
 	p.ok(nil, err)
 	p.w.job(begun.ID, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
 	p.w.openTasks("revert")
-	running, refusal = overlap.Running{Operation: overlap.Restore, Host: "a", Offline: true}, "a revert of g is under way on a"
+	running, refusal = overlap.Running{Operation: overlap.Restore, Host: "a", Offline: true}, "a revert of g is in progress on a"
 	check(overlap.Start, "a", func(dry bool) (any, error) { return c.Start(ctx, "g", console.StartRequest{DryRun: dry}) })
 	check(overlap.Restore, "a", func(dry bool) (any, error) { revert.DryRun = dry; return c.Revert(ctx, "g", revert) })
 	check(overlap.Move, "", func(dry bool) (any, error) {

@@ -106,7 +106,7 @@ func TestFormsOfPages(t *testing.T) {
 	if all, err := a.client.Receivers(t.Context()); err != nil || len(all) != 1 || all[0].Kind != alert.Email || len(all[0].Hours) != 1 || all[0].Server != "mail.hospital.example:587" {
 		t.Errorf("%+v, %v", all, err)
 	}
-	for path, says := range map[string]string{"/hosts/a/do/remove": "It would be refused now", "/receivers": "night"} {
+	for path, says := range map[string]string{"/hosts/a/do/remove": "The request would be refused", "/receivers": "night"} {
 		if status, page := ask(http.MethodGet, path, nil); status != http.StatusOK || !strings.Contains(page, says) {
 			t.Errorf("%s: %d\n%s", path, status, page)
 		}

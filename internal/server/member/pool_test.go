@@ -232,14 +232,14 @@ func TestALifeOfAPool(t *testing.T) {
 		if !p.Forecast.Enough || len(p.Forecast.Broken) > 0 || dc1.Primary == dc2.Primary || h.hosts[dc1.Primary].cfg.Placement.Room == h.hosts[dc1.Replica].cfg.Placement.Room {
 			t.Errorf("%+v\n%s", p, h.ask("status"))
 		}
-		h.tells("placement plan", "north", "room for all", "placement is on", "no step is due")
-		h.tells("status", "After the loss of any one host there is room for a new copy of each of its guests.")
+		h.tells("placement plan", "north", "enough capacity", "placement is on", "No steps are pending")
+		h.tells("status", "After the loss of any one host there is capacity for a new replica of each of its guests.")
 		for line, want := range map[string]string{
-			"guest create big" + machine + fmt.Sprint(copies+1, "G"):    "too little memory left (h1, ",
+			"guest create big" + machine + fmt.Sprint(copies+1, "G"):    "not enough memory (h1, ",
 			"guest create odd" + machine + "1M --label gold":            "the rule (any host with gold) allows 0",
-			"guest create odd" + machine + "1M --among h1,h9":           "h9, which is no host",
+			"guest create odd" + machine + "1M --among h1,h9":           "h9, which is not a host",
 			"guest create odd" + machine + "1M --net bridge=no-such-br": "no bridge",
-			"guest create odd" + machine + "1M --hosts h1,h2 --rooms 2": "--hosts fixes",
+			"guest create odd" + machine + "1M --hosts h1,h2 --rooms 2": "--hosts pins",
 			"guest create dc1" + machine + "1M":                         "already",
 			"guest placement dc1 pool --rooms 3":                        "1 or 2 rooms",
 			"placement on --patience 1ms":                               "between a second and a week",
@@ -248,13 +248,13 @@ func TestALifeOfAPool(t *testing.T) {
 				t.Errorf("pollux %s: %v, %s; want %q", line, err, out, want)
 			}
 		}
-		h.tells("host maintenance on h2 --dry-run", "gets its copy on another host of the pool")
+		h.tells("host maintenance on h2 --dry-run", "gets a replica on another host of the pool")
 	})
 	h.chapter("lose a host", 0, false, func() {
 		if bare := h.lose("h2", 1); bare != nil {
 			t.Errorf("%v have no copy", bare)
 		}
-		h.tells("alarm list", "without a copy", "that is without h2", "would be enough")
+		h.tells("alarm list", "without a replica", "not counting h2", "would be enough")
 	})
 	h.chapter("lose a second one", 0, false, func() {
 		if bare := h.lose("h3", 2); len(bare) < 2*guests-(hosts-2)*copies {
@@ -280,7 +280,7 @@ func TestALifeOfAPool(t *testing.T) {
 		h.join(next)
 		h.hosts[next].catchesUp()
 		h.witness.eventually("the new host is known", func() bool { _, err := h.try("member replace h4 " + next + " --dry-run"); return err == nil })
-		h.says(h.order("member replace h4 "+next+" --yes"), "h4 is no member any more")
+		h.says(h.order("member replace h4 "+next+" --yes"), "h4 was removed from the cluster")
 		h.hosts["h4"].stop()
 		delete(h.hosts, "h4")
 		h.rests(0, nil)
@@ -311,7 +311,7 @@ func TestALifeOfAPool(t *testing.T) {
 	// Who names a guest's hosts takes it out of the pool.
 	_, s := h.rests(0, nil)
 	h.ask("placement off")
-	h.says(h.ask("guest status dc1"), "of the pool: any host; in two rooms")
+	h.says(h.ask("guest status dc1"), "in the pool: any host; in two server rooms")
 	h.ask("guest hosts dc1 " + strings.Join(s.Guests[0].Spec.Hosts, ","))
 	if out := h.ask("guest status dc1"); strings.Contains(out, "of the pool") {
 		t.Errorf("%s", out)

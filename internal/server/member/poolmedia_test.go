@@ -40,13 +40,13 @@ func TestPlacementNeedsTheCDImage(t *testing.T) {
 				slices.ContainsFunc(r.Hosts, func(h readiness.Host) bool { return h.Name == "b" && strings.Contains(h.Sentence, want) })
 		})
 	}
-	withoutB("Until they have a copy on another host", true)
+	withoutB("Until they have a replica on another host", true)
 	if err := os.Remove(iso); err != nil { // a and b have it open
 		t.Fatal(err)
 	}
 	withoutB("Until it is back", false)
 	w.eventually("c is refused", func() bool {
 		_, err := w.client.SetHosts(ctx, "g", console.SetHostsRequest{Hosts: []string{"a", "c"}, DryRun: true})
-		return isCode(err, console.CodeRefused) && strings.Contains(err.Error(), "copy the CD image there")
+		return isCode(err, console.CodeRefused) && strings.Contains(err.Error(), "copy the ISO image there")
 	})
 }

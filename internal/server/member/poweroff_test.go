@@ -49,14 +49,14 @@ func TestStopWhenThePrimaryMovesOrIsLost(t *testing.T) {
 	}
 	w.eventually("the forced stop is the last change", func() bool {
 		story, err := w.client.Story(ctx, "g")
-		return err == nil && strings.Contains(story.Sentences[0], "stopped by force, as ordered")
+		return err == nil && strings.Contains(story.Sentences[0], "forced off on request")
 	})
 
 	s = spec()
 	s.Hosts = []string{"b"}
 	w.make("h", s, runsOn("b"))
 	b.stop()
-	if _, err := w.client.Stop(ctx, "h", console.StopRequest{}); err == nil || !strings.Contains(err.Error(), "host b does not answer. The stop is recorded") {
+	if _, err := w.client.Stop(ctx, "h", console.StopRequest{}); err == nil || !strings.Contains(err.Error(), "host b is not responding. The stop is recorded") {
 		t.Errorf("stop on a lost host: %v", err)
 	}
 }

@@ -72,7 +72,7 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 	}
 	here, err := consensus.OpenOffline(cfg.RaftDir(), id.Role(), id.Name(), log)
 	if errors.Is(err, consensus.ErrLocked) {
-		return nil, fmt.Errorf("%w: %w; the daemon of this machine must not run: stop it, its guests go on", refusal.ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w; this machine's daemon must not be running: stop it, its guests keep running", refusal.ErrRefused, err)
 	}
 	if err != nil {
 		return nil, advise(err)
@@ -138,7 +138,7 @@ func record(ctx context.Context, events *audit.Log, operator string, detail map[
 
 // refuse: a machine that is no member any more would begin the cluster a second time.
 func refuse(why error) error {
-	return fmt.Errorf("%w: %w: the cluster can't go on from here. `pollux status` says how this machine comes back to it", refusal.ErrRefused, why)
+	return fmt.Errorf("%w: %w: the cluster can't be recovered from here. `pollux status` shows how this machine can rejoin", refusal.ErrRefused, why)
 }
 
 // reach asks all members that this machine has ever heard of how they are; those that are silent are missing in the answer. Who has only
@@ -215,37 +215,37 @@ func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self s
 		}
 	}
 	if there > voters/2 {
-		return fmt.Errorf("%w: %d of %d voters are there, this machine included, and that is a majority: start the daemon, and take out what is lost with `pollux member remove`", refusal.ErrRefused, there, voters)
+		return fmt.Errorf("%w: %d of %d voters are reachable, including this one, which is a quorum: start the daemon, and remove lost members with `pollux member remove`", refusal.ErrRefused, there, voters)
 	}
 	// Whoever this machine does not reach may well reach the others.
 	for _, name := range slices.Sorted(maps.Keys(answers)) {
 		known := slices.ContainsFunc(r.Members, func(m consensus.Member) bool { return m.Name == name })
 		switch leader := answers[name].Leader; {
 		case leader != "" && leader != self:
-			return fmt.Errorf("%w: the cluster lives: %s answers, and %s leads it. Start the daemon, and see to it that this machine reaches the others", refusal.ErrRefused, name, leader)
+			return fmt.Errorf("%w: the cluster is running: %s responds, and %s is the leader. Start the daemon, and make sure that this machine can reach the others", refusal.ErrRefused, name, leader)
 		case !known:
-			return fmt.Errorf("%w: the cluster has gone on without this machine: %s answers, which is not in its log. Start the daemon, and it catches up", refusal.ErrRefused, name)
+			return fmt.Errorf("%w: the cluster has continued without this machine: %s responds, and is not in its log. Start the daemon, and it catches up", refusal.ErrRefused, name)
 		}
 	}
 	for _, name := range lost {
 		switch {
 		case name == self:
-			return fmt.Errorf("%w: %s is this machine, which the cluster is to go on from", refusal.ErrRefused, name)
+			return fmt.Errorf("%w: %s is this machine, from which the cluster is being recovered", refusal.ErrRefused, name)
 		case !slices.ContainsFunc(r.Members, func(m consensus.Member) bool { return m.Name == name }):
 			return fmt.Errorf("%w: there is no member %q", refusal.ErrRefused, name)
 		case is(name):
-			return fmt.Errorf("%w: %s answers; only what is lost can be given up", refusal.ErrRefused, name)
+			return fmt.Errorf("%w: %s is responding; only lost members can be given up", refusal.ErrRefused, name)
 		}
 	}
 	// Whoever is silent may have gone on with the others, and would bring back what they have decided.
 	for _, m := range r.Members {
 		if !is(m.Name) && !slices.Contains(lost, m.Name) {
-			return fmt.Errorf("%w: %s does not answer: bring it back, or give it up as well", refusal.ErrRefused, m.Name)
+			return fmt.Errorf("%w: %s is not responding: bring it back, or give it up as well", refusal.ErrRefused, m.Name)
 		}
 	}
 	for name, s := range answers {
 		if s.LastTerm > r.LastTerm || s.LastTerm == r.LastTerm && s.Last > r.Last {
-			return fmt.Errorf("%w: %s has a newer log than this machine (entry %d, here %d): give the order there, and less is lost", refusal.ErrRefused, name, s.Last, r.Last)
+			return fmt.Errorf("%w: %s has a newer log than this machine (entry %d, here %d): run the command there to lose less", refusal.ErrRefused, name, s.Last, r.Last)
 		}
 	}
 	return nil
@@ -263,13 +263,13 @@ func recovered(guests []pact.Assignment, lost []string) []RecoveredGuest {
 		order := fmt.Sprintf("`pollux guest start %s --accept-loss` starts it from another copy", plain.Shell(a.Guest))
 		switch {
 		case a.Runs() && gone(a.Primary.Host) && a.Mode == pact.Protected && !gone(a.Replica.Host):
-			g.Loss = fmt.Sprintf("all since %s went on alone, if it has, with the consent of the others that are given up", a.Primary.Host)
+			g.Loss = fmt.Sprintf("everything since %s continued solo, if the lost members allowed it to", a.Primary.Host)
 			g.Next = fmt.Sprintf("%s takes over if it still has it in its memory; otherwise %s", a.Replica.Host, order)
 		case a.Runs() && gone(a.Primary.Host), !a.Runs() && gone(a.CurrentDisk.Host):
-			g.Loss = fmt.Sprintf("all that only the disk of %s has", a.CurrentDisk.Host)
+			g.Loss = fmt.Sprintf("everything that is only on the disk of %s", a.CurrentDisk.Host)
 			g.Next = order
 		case a.Runs():
-			g.Next = fmt.Sprintf("it goes on on %s", a.Primary.Host)
+			g.Next = fmt.Sprintf("it continues on %s", a.Primary.Host)
 		default:
 			g.Next = "it stays stopped"
 		}

@@ -38,11 +38,11 @@ func TestMayRecover(t *testing.T) {
 	}{
 		{"all others are lost", nil, "a w s", ""},
 		{"who stands by is there", there(100, 7, "s"), "a w", ""},
-		{"a majority is there", there(100, 7, "a"), "w", "that is a majority"},
-		{"a voter is silent, and not named", nil, "a s", "w does not answer"},
-		{"who stands by is silent, and not named", nil, "a w", "s does not answer"},
-		{"nobody is named", nil, "", "does not answer"},
-		{"one that answers is named", there(100, 7, "s"), "a w s", "s answers"},
+		{"a majority is there", there(100, 7, "a"), "w", "which is a quorum"},
+		{"a voter is silent, and not named", nil, "a s", "w is not responding"},
+		{"who stands by is silent, and not named", nil, "a w", "s is not responding"},
+		{"nobody is named", nil, "", "is not responding"},
+		{"one that answers is named", there(100, 7, "s"), "a w s", "s is responding"},
 		{"a stranger", nil, "a w s x", "no member"},
 		{"this machine", nil, "a w s b", "is this machine"},
 		{"another log is longer", there(101, 7, "s"), "a w", "s has a newer log"},
@@ -50,7 +50,7 @@ func TestMayRecover(t *testing.T) {
 		{"another log is longer, and older", there(200, 6, "s"), "a w", ""},
 		{"one that answers has a leader", map[string]consensus.Status{"s": {Leader: "a"}}, "a w", "a leads it"},
 		{"one that answers has not heard that this machine leads no more", map[string]consensus.Status{"s": {Leader: "b"}}, "a w", ""},
-		{"one answers that joined later", there(1, 1, "n"), "a w s", "which is not in its log"},
+		{"one answers that joined later", there(1, 1, "n"), "a w s", "and is not in its log"},
 	} {
 		err := mayRecover(r, c.answers, "b", strings.Fields(c.lost))
 		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
@@ -70,7 +70,7 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 	}
 	pid := process(b.sees("protected", protectedBy("a", "b")), "a").PID
 	order := RecoverOrder{Lost: []string{"a", "w"}, Loss: "a fire", Operator: "op"}
-	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "must not run") {
+	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "must not be running") {
 		t.Errorf("beside a daemon: %v", err)
 	}
 	b.stop()
@@ -105,7 +105,7 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 	}
 	for _, m := range []*machine{a, w} {
 		m.start()
-		m.eventually("it says that the cluster goes on without it", func() bool {
+		m.eventually("it says that an operator recovered the cluster without it", func() bool {
 			s, err := m.client.Status(ctx)
 			return err == nil && strings.Contains(s.Apart, "goes on without "+m.cfg.Name)
 		})

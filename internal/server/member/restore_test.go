@@ -178,7 +178,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	stuck := func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") }
 	w.job(begun.ID, stuck)
 	says(t, "too late", second(c.Cancel(ctx, "g", console.CancelRequest{})), console.CodeRefused, "can't be cancelled")
-	says(t, "a start in the middle", second(c.Start(ctx, "g", console.StartRequest{})), console.CodeRefused, "a revert of g is under way on b")
+	says(t, "a start in the middle", second(c.Start(ctx, "g", console.StartRequest{})), console.CodeRefused, "a revert of g is in progress on b")
 	b.stop()
 	if left, err := c.Snapshots(ctx, "g"); err != nil || len(left.Snapshots) != 1 || !slices.Equal(left.Silent, []string{"b"}) {
 		t.Errorf("without b: %+v, %v", left, err)
@@ -196,7 +196,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	if g := w.sees("it waits", func(g *console.Guest) bool { return g.Desired == pact.DesiredRunning }); g.Mode != pact.Stopped || len(g.Processes) > 0 || g.CurrentDisk != "b" {
 		t.Errorf("in the middle: %+v", g)
 	}
-	if half, late, one := w.ends("half"), w.ends("late"), w.ends("one"); !strings.Contains(half, "has ended before") || late != "" || !strings.Contains(one, "already") {
+	if half, late, one := w.ends("half"), w.ends("late"), w.ends("one"); !strings.Contains(half, "stopped before") || late != "" || !strings.Contains(one, "already") {
 		t.Errorf("%q, %q, %q", half, late, one)
 	}
 	b.diskHolds("late", "")
@@ -230,7 +230,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	begun, err = c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "s", NoFreeze: true})
 	check(err)
 	w.job(begun.ID, func(j console.DiskJob) bool { return j.Step != "" })
-	says(t, "two at once", second(c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "t"})), console.CodeRefused, "under way on b")
+	says(t, "two at once", second(c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "t"})), console.CodeRefused, "in progress on b")
 	check(second(c.Cancel(ctx, "two", console.CancelRequest{})))
 	check(syscall.Kill(pid, syscall.SIGCONT))
 	why := w.ends(begun.ID)

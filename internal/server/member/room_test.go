@@ -25,7 +25,7 @@ func TestAGuestLeavesAFullHost(t *testing.T) {
 	}
 	full(a)
 	b.sees("the roles are exchanged", func(g *console.Guest) bool { return g.Primary == "b" && g.Replica == "a" })
-	if why := a.why("b"); !strings.Contains(why, "disk 0 waits for room; there is room there") {
+	if why := a.why("b"); !strings.Contains(why, "disk 0 waits for room; the other host has free space") {
 		t.Errorf("the event log says %q", why)
 	}
 	full(b)

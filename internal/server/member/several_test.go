@@ -52,19 +52,19 @@ func TestSeveralGuests(t *testing.T) {
 	for range 2 { // the second time they are there already
 		gives(move, "alone:unprotected app:b db:b typo:no_such_guest")
 	}
-	a.task("give several guests an order: switchover", activity.Failed, func(t console.Task) bool { return t.Detail == "not done for 2 of 4 guests" })
+	a.task("run a command on several guests: switchover", activity.Failed, func(t console.Task) bool { return t.Detail == "not done for 2 of 4 guests" })
 	a.task("move db from a to b", activity.Done, func(t console.Task) bool { return t.By == "user:otto" })
 
 	gives(console.SeveralRequest{Order: "stop", Tag: "none"}, "no guest has the tag none")
-	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests can get protect, reset, resume, start, stop")
-	gives(console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"app"}}, "confirmed with their names, which are: app, db")
+	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests are protect, reset, resume, start, stop")
+	gives(console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"app"}}, ", confirm with their names: app, db")
 
 	// The database waits for its application to end. Somebody at another member stops the order meanwhile.
 	answer := make(chan string, 1)
 	stop := console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"db", "app"}, Wait: console.Wait{WaitSeconds: -1}}
 	go func() { answer <- outcomes(otto.OrderSeveral(ctx, stop)) }()
 	b.finds("app", "shuts down", func(g *console.Guest) bool { return g.State == "stopping" })
-	if _, err := b.client.StopTask(ctx, b.task("give several guests an order: stop", activity.Running).ID, console.StopTaskRequest{}); err != nil {
+	if _, err := b.client.StopTask(ctx, b.task("run a command on several guests: stop", activity.Running).ID, console.StopTaskRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.client.Stop(ctx, "app", console.StopRequest{Force: true}); err != nil {
@@ -73,7 +73,7 @@ func TestSeveralGuests(t *testing.T) {
 	if got := <-answer; got != "app: db:refused" {
 		t.Errorf("an order that was stopped: %s", got)
 	}
-	a.task("give several guests an order: stop", activity.Stopped)
+	a.task("run a command on several guests: stop", activity.Stopped)
 	if db, err := w.client.Guest(ctx, "db"); err != nil || db.Desired != pact.DesiredRunning {
 		t.Fatalf("%+v %v", db, err)
 	}

@@ -86,7 +86,7 @@ func TestAGuestLeavesALostNetwork(t *testing.T) {
 	if is.Assignment.Replica != g.Assignment.Primary || is.Term != g.Term+1 {
 		t.Errorf("that was no switchover: from %+v to %+v", g.Assignment, is.Assignment)
 	}
-	if why := a.why("b"); !strings.Contains(why, "lan is lost here (br-a: 10.9.0.1 does not answer)") {
+	if why := a.why("b"); !strings.Contains(why, "lan is down here (br-a: 10.9.0.1 is not responding)") {
 		t.Errorf("the event log says %q", why)
 	}
 	b.eventually("it is an alarm", func() bool { return strings.Contains(b.alarms(), "a has lost the network lan") })
@@ -151,7 +151,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 	if why := a.why("b"); !strings.Contains(why, "memory module mc0 has had 24 corrected errors") {
 		t.Errorf("the event log says %q", why)
 	}
-	b.eventually("an alarm", func() bool { return strings.Contains(b.alarms(), "a is kept out: memory module mc0") })
+	b.eventually("an alarm", func() bool { return strings.Contains(b.alarms(), "a is quarantined: memory module mc0") })
 	if _, err := b.client.Switchover(ctx, "g", console.SwitchoverRequest{}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "member reset a") {
 		t.Errorf("back to it: %v", err)
 	}

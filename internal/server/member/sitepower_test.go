@@ -49,7 +49,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 		m.sees("nobody runs it", func(g *console.Guest) bool {
 			return g.State == health.Down && reason(g, health.NobodyRunsIt, "a") && reason(g, health.NobodyRunsIt, "b")
 		})
-		if alarms := m.alarms(); !strings.Contains(alarms, "guest g is down: a ran it last and does not answer") || !strings.Contains(alarms, "pollux guest start g --host b --host-off a --accept-loss") {
+		if alarms := m.alarms(); !strings.Contains(alarms, "guest g is down: a ran it last and is not responding") || !strings.Contains(alarms, "pollux guest start g --host b --host-off a --accept-loss") {
 			t.Errorf("alarms of %s: %s", m.cfg.Name, alarms)
 		}
 	}

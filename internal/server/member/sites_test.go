@@ -152,7 +152,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	overQuota := func(c site.Copy) bool { return strings.Contains(c.Error, "quota of") && c.Time.IsZero() }
 	p.w.copyOf("g", "the sender hears of the quota", overQuota)
 	c.copyOf("g", "the receiver tells of the quota", overQuota)
-	p.w.siteAlarm(alarms.SiteCopyOld, "no whole copy of guest g at the site south")
+	p.w.siteAlarm(alarms.SiteCopyOld, "no complete copy of guest g at the site south")
 
 	// A new token ends the old one, and opens nothing but the deposit.
 	set, err := accept(1 << 30)
@@ -189,14 +189,14 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	line.left.Store(3 << 20)
 	began := time.Now()
 	p.ok(p.a.client.RunBackupPlan(ctx, "app", console.BackupOrder{}))
-	p.w.copyOf("app", "the line is broken", func(c site.Copy) bool { return c.Sending && strings.Contains(c.Error, "b does not reach") })
+	p.w.copyOf("app", "the line is broken", func(c site.Copy) bool { return c.Sending && strings.Contains(c.Error, "b can't reach") })
 	if took, least := time.Since(began), 2*time.Second*(1<<20)/rate; took < least {
 		t.Errorf("3 MiB have passed in %v", took)
 	}
 	p.run()
 	p.made("0001", 2)
 	early := time.Now()
-	if plan, err := c.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{DryRun: true, Guests: []string{"app"}}); err != nil || !strings.Contains(plan.Guests[0].Error, "no whole copy") {
+	if plan, err := c.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{DryRun: true, Guests: []string{"app"}}); err != nil || !strings.Contains(plan.Guests[0].Error, "no complete copy") {
 		t.Errorf("with half an image: %+v, %v", plan, err)
 	}
 
@@ -212,7 +212,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		images, _ := filepath.Glob(depot + "/north/g/*/*.2.qcow2")
 		return len(images) == 1
 	})
-	p.w.copyOf("g", "nothing is under way", func(c site.Copy) bool { return !c.Sending })
+	p.w.copyOf("g", "nothing is in progress", func(c site.Copy) bool { return !c.Sending })
 	if passed := line.passed.Load(); passed > 6<<20 {
 		t.Errorf("%d bytes have passed for 4 MiB and an increment: what had arrived was sent again", passed)
 	}
@@ -235,7 +235,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	}
 	order.DryRun, order.Bridges = false, map[string]string{"lan": "lan2"}
 	says(t, "without a word", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeNeedsConfirmation, "is off")
-	says(t, "at the sender", second(p.w.client.TakeOverSite(ctx, "south", order)), console.CodeRefused, "give this order there")
+	says(t, "at the sender", second(p.w.client.TakeOverSite(ctx, "south", order)), console.CodeRefused, "run this command there")
 	order.Confirm = "north"
 	taken, err := c.client.TakeOverSite(ctx, "north", order)
 	if err != nil || taken.Guests[0].Guest != "g" || taken.Guests[1].Guest != "app" || taken.Guests[1].Error != "" || taken.Guests[1].Time.IsZero() {
@@ -252,7 +252,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	})
 	c.task("take over the guests of a site, north", activity.Done)
 	p.w.task("send copies to the site south", activity.Done)
-	says(t, "once more", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeRefused, "is here already")
+	says(t, "once more", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeRefused, "already exists here")
 
 	// The first site was not off after all.
 	p.run()

@@ -94,7 +94,7 @@ func TestTasks(t *testing.T) {
 	b.task("stop the backup of g", activity.Done, func(t console.Task) bool { return t.By == "user:otto" })
 
 	w.does(w.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "one", Operator: "ada"}))
-	snapshot := a.task("make a snapshot one of g", activity.Done)
+	snapshot := a.task("create a snapshot one of g", activity.Done)
 	_, err = otto.StopTask(ctx, snapshot.ID, console.StopTaskRequest{})
 	says(t, "a stop of what is over", err, console.CodeRefused, "its state is done")
 
@@ -114,17 +114,17 @@ func TestTasks(t *testing.T) {
 	waiting.Go(func() {
 		w.client.OrderSeveral(ctx, console.SeveralRequest{Order: "stop", Guests: both, Confirm: both, Wait: long})
 	})
-	const several = "give several guests an order: stop g, other"
+	const several = "run a command on several guests: stop g, other"
 	a.task(several, activity.Running, func(t console.Task) bool { return t.Percent != nil && *t.Percent == 50 })
 	_, err = otto.StopTask(ctx, a.task("stop g", activity.Running).ID, console.StopTaskRequest{})
-	says(t, "a stop of a stop", err, console.CodeRefused, "can't be stopped: the cluster has decided it")
+	says(t, "a stop of a stop", err, console.CodeRefused, "can't be stopped: it is already committed")
 	w.stop()
 	waiting.Wait()
 	for _, text := range []string{several, "stop g"} {
-		a.task(text, activity.Unknown, func(t console.Task) bool { return t.Detail == "w has taken the order, and does not answer" })
+		a.task(text, activity.Unknown, func(t console.Task) bool { return t.Detail == "w accepted the request and is not responding" })
 	}
 	w.start()
-	b.task(several, activity.Unknown, func(t console.Task) bool { return strings.Contains(t.Detail, "is not busy with it any more") })
+	b.task(several, activity.Unknown, func(t console.Task) bool { return strings.Contains(t.Detail, "is no longer working on it") })
 }
 
 // openTasks waits until exactly the tasks with these text prefixes are open, each cancellable or with a reason why not.
@@ -223,7 +223,7 @@ func TestTasksOfBackups(t *testing.T) {
 	lost := manual("lost")
 	p.copies("b")
 	p.b.stop()
-	w.task(lost, activity.Unknown, func(t console.Task) bool { return t.Detail == "b does not answer" })
+	w.task(lost, activity.Unknown, func(t console.Task) bool { return t.Detail == "b is not responding" })
 
 	// A planned backup of a stopped guest also runs as a disk job. Its outcome outlasts the daemon.
 	p.b.start()

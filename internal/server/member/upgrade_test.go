@@ -240,15 +240,15 @@ func refusedAtLevel2(t *testing.T, m *machine, g *console.Guest, old []string) {
 			t.Errorf("an order that the daemon of %s does not know: %v", g.Replica, err)
 		}
 		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
-		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members understand this yet: upgrade") {
+		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members support this yet: upgrade") {
 			t.Errorf("a plan that %s would not carry out: %v", g.Replica, err)
 		}
 	}
-	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); len(old) > 0 && (err == nil || !strings.Contains(err.Error(), "understand this yet: upgrade")) {
+	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); len(old) > 0 && (err == nil || !strings.Contains(err.Error(), "support this yet: upgrade")) {
 		t.Errorf("a guest is suspended while %v are not upgraded: %v", old, err)
 	}
 	if len(old) > 0 {
-		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members understand this yet: upgrade")
+		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members support this yet: upgrade")
 	}
 }
 

@@ -293,9 +293,9 @@ func TestUsers(t *testing.T) {
 	}
 	b.eventually("the token has ended", func() bool {
 		_, err := as(b, brief.Token).Status(ctx)
-		return isCode(err, console.CodeUnauthorized) && strings.Contains(err.Error(), "the token of user brief ended on")
+		return isCode(err, console.CodeUnauthorized) && strings.Contains(err.Error(), "the token of user brief expired on")
 	})
-	if s, err := b.client.Status(ctx); err != nil || !slices.ContainsFunc(s.Alarms, func(a string) bool { return strings.Contains(a, "the token of user brief has ended") }) {
+	if s, err := b.client.Status(ctx); err != nil || !slices.ContainsFunc(s.Alarms, func(a string) bool { return strings.Contains(a, "the token of user brief expired") }) {
 		t.Errorf("%+v %v", s, err)
 	}
 	a.eventually("the refusal of vera is in a's event log", func() bool {

@@ -58,7 +58,7 @@ func TestMaintenanceAtATime(t *testing.T) {
 
 	soon(func(until time.Time) error { return second(plan(time.Now(), until)) })
 	b.knows("a", "has missed it", func(m console.Member) bool { return m.MaintenanceWindow != nil && m.MaintenanceWindow.Missed })
-	b.eventually("an alarm says so", func() bool { return strings.Contains(b.alarms(), "plan it anew") })
+	b.eventually("an alarm says so", func() bool { return strings.Contains(b.alarms(), "schedule it again") })
 	b.task("begin the maintenance of a", activity.Failed)
 
 	// This one can't begin either, until all members have started anew and the guest is out of the way.
@@ -79,7 +79,7 @@ func TestMaintenanceAtATime(t *testing.T) {
 	})
 	b.sees("it has left", protectedBy("b", "a"))
 	b.task("begin the maintenance of a", activity.Done, func(t console.Task) bool { return t.By == "ada" && t.Order != "" })
-	says(t, "called off too late", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "has begun")
+	says(t, "called off too late", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "has started")
 
 	// Ended by hand, it takes its window along, which would begin it again.
 	if _, err := b.client.Maintain(ctx, "a", console.MaintenanceRequest{}); err != nil {

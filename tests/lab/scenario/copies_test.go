@@ -139,7 +139,7 @@ func (s *stage) restore() {
 	s.goBack(m, words...)
 }
 
-var lostSince = regexp.MustCompile(`all that ` + guestName + ` has written since (.*) UTC is lost`)
+var lostSince = regexp.MustCompile(`everything that ` + guestName + ` has written since (.*) UTC is lost`)
 
 // goBack gives the guest the disks of a moment, by a restore or a revert, which has to say before what it gives up.
 func (s *stage) goBack(m *moment, words ...string) {

@@ -47,7 +47,7 @@ func tooBusy(err error) bool {
 	return exitCode(err) == exitNoMajority || err != nil && unanswered.MatchString(err.Error())
 }
 
-var unanswered = regexp.MustCompile(`whether it can give the guest that`)
+var unanswered = regexp.MustCompile(`check the resources of`)
 
 // order types a command on the witness, and again for as long as the hosts are too busy to take it.
 func (s *stage) order(ctx context.Context, words ...string) (string, error) {

@@ -100,12 +100,12 @@ func TestRsyslog(t *testing.T) {
 	stopServer := start(server...)
 	add := []string{"alert", "add", "collector", "--replace", "--ca", in("cert.pem")}
 	shown := []string{"--certificate", in("cert.pem"), "--key-file", in("key.pem")}
-	says("gets the events", true, slices.Concat(add, shown, []string{"repository", "--format", "atna", "--server", atna})...)
+	says("receives the events", true, slices.Concat(add, shown, []string{"repository", "--format", "atna", "--server", atna})...)
 	says("has reached repository", true, "alert", "test", "repository")
 	// The server turns this one away after the handshake, and so nothing counts as sent.
-	says("gets the events", true, slices.Concat(add, []string{"siem", "--server", lines})...)
+	says("receives the events", true, slices.Concat(add, []string{"siem", "--server", lines})...)
 	says("--certificate", true, "alert", "list")
-	says("gets the events", true, slices.Concat(add, shown, []string{"siem", "--server", lines})...)
+	says("receives the events", true, slices.Concat(add, shown, []string{"siem", "--server", lines})...)
 
 	// arrived waits until both files have all that the log has now.
 	arrived := func() {
@@ -130,13 +130,13 @@ func TestRsyslog(t *testing.T) {
 
 	stopServer(syscall.SIGTERM)
 	says("", true, "user", "add", "ada", "--role", "auditor")
-	says("the collector siem lacks events of a", true, "alarm", "list")
+	says("the collector siem is missing events of a", true, "alarm", "list")
 	stopDaemon(syscall.SIGKILL)
 	start(program, "host", "--config", config)
 	says("", true, "user", "add", "ben", "--role", "auditor")
 	start(server...)
 	arrived()
-	says("lacks events", false, "alarm", "list")
+	says("is missing events", false, "alarm", "list")
 
 	// What the collector has is a log that can be checked, once each line is taken once.
 	got, _ := os.ReadFile(in("lines"))

@@ -134,7 +134,7 @@ func TestLoginInABrowser(t *testing.T) {
 
 	// One-time codes, which are not asked for before one was right.
 	p.do("open the account", chromedp.Navigate(s.url+"/account"))
-	p.sees("You log in with a password alone.")
+	p.sees("You log in with a password only.")
 	p.do("switch codes on", chromedp.Click(chromedp.CSS("a[href='/account/codes']")))
 	p.is("document.querySelector('svg.code path') && document.getElementById('secret')")
 	secret, err := chromedp.Run(p.ctx, chromedp.Evaluate[string]("document.getElementById('secret').innerText"))
@@ -143,7 +143,7 @@ func TestLoginInABrowser(t *testing.T) {
 	}
 	p.secret = secret
 	p.fill("/account/codes/on", "first", "000000", "password", first)
-	p.sees("The code does not follow from this secret")
+	p.sees("The code does not match this secret")
 	p.is(fmt.Sprintf("document.getElementById('secret').innerText === %q", secret)) // the phone has it already
 	p.fill("/account/codes/on", "first", p.code(), "password", first)
 	p.sees("You log in with a password and a one-time code.")
@@ -166,7 +166,7 @@ func TestLoginInABrowser(t *testing.T) {
 	p.is("document.querySelectorAll('form[action=\"/account/logout\"]').length === 2")
 	p.picture("account")
 	p.fill("/account/password", "password", first, "code", "000000", "new", second, "again", "something else")
-	p.sees("The two new passwords differ")
+	p.sees("The new passwords do not match")
 	p.fill("/account/password", "password", first, "code", p.code(), "new", second, "again", second)
 	p.is("location.pathname === '/account' && document.querySelectorAll('form[action=\"/account/logout\"]').length === 1 && !document.querySelector('[role=alert]:not([hidden])')")
 	q.sees("Log in to Pollux")

@@ -245,7 +245,7 @@ func TestSingleSignOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, text := s.do(s.browser(), r); status != http.StatusUnauthorized || !strings.Contains(text, "begin again") {
+	if status, text := s.do(s.browser(), r); status != http.StatusUnauthorized || !strings.Contains(text, "start again") {
 		t.Errorf("a login that was not begun: %d %s", status, text)
 	}
 }

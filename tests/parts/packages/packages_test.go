@@ -184,7 +184,7 @@ func life(t *testing.T, older, repository string) {
 	}
 	m.run(t, "rm", "/usr/sbin/policy-rc.d")
 
-	says("the removal", m.run(t, "apt-get", "remove", "-y", "pollux"), "go on without a daemon: ehr.", "/var/lib/pollux stays")
+	says("the removal", m.run(t, "apt-get", "remove", "-y", "pollux"), "keep running without a daemon: ehr.", "/var/lib/pollux stays")
 	if m.has("systemctl", "is-active", "pollux") {
 		t.Error("the daemon runs after the removal")
 	}

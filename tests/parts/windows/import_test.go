@@ -218,11 +218,11 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 	}{
 		"Server 2022, after hibernation": {
 			phony{loaders: bothLoaders, files: map[string]string{"hiberfil.sys": "WAKE" + strings.Repeat("\x00", 8192)}},
-			outcome{release: "2k22"}, "viostor for Windows Server 2022 is put in",
+			outcome{release: "2k22"}, "viostor for Windows Server 2022 was injected",
 		},
 		"a domain controller in capitals, MBR": {
 			phony{build: "17763", product: "LanmanNT", set: 2, spell: strings.ToUpper, mbr: true, loaders: []string{windowsLoader}},
-			outcome{release: "2k19"}, "boot manager is copied",
+			outcome{release: "2k19"}, "boot manager was copied",
 		},
 		"Server 2012 R2 in small letters, BIOS, a service without its file": {
 			phony{build: "9600", spell: strings.ToLower, mbr: true, system: service(inStore)},
@@ -235,7 +235,7 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 		"Windows 11 that has the drivers, and packs its programs": {
 			phony{build: "22631", product: "WinNT", loaders: []string{windowsLoader}, system: service(inStore), mounted: packed,
 				files: map[string]string{"Windows/System32/DriverStore/FileRepository/viostor.inf_amd64_1a2b/viostor.sys": "newer"}},
-			outcome{release: "w11", image: inStore, system: noOverride}, "Windows 11 has viostor already",
+			outcome{release: "w11", image: inStore, system: noOverride}, "Windows 11 already has viostor",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -273,16 +273,16 @@ func TestRefusals(t *testing.T) {
 		says string
 	}{
 		"hibernated":         {hibernated("HIBR"), "not shut down completely: it hibernates.*powercfg /h off"},
-		"fast start":         {phony{harm: inUse(2, 0)}, "not shut down completely: .*fast start"},
-		"power cut":          {phony{harm: inUse(1, 1)}, "not shut down completely: the log of its file system"},
+		"Fast Startup":       {phony{harm: inUse(2, 0)}, "not shut down completely: .*fast start"},
+		"power cut":          {phony{harm: inUse(1, 1)}, "not shut down completely: its file system"},
 		"dirty volume":       {phony{harm: func(t *testing.T, v string) { run(t, "", "ntfsfix", v) }}, "not shut down completely: its file system is marked"},
 		"dirty SYSTEM":       {phony{mounted: dirty("SYSTEM")}, "not shut down completely: .*SYSTEM has changes"},
 		"dirty SOFTWARE":     {phony{mounted: dirty("SOFTWARE")}, "not shut down completely: .*SOFTWARE has changes"},
 		"BitLocker":          {overwritten(3, "-FVE-FS-"), "partition 3 is encrypted with BitLocker.*manage-bde -off"},
 		"dynamic disk":       {phony{kind: "AF9B60A0-1431-4F62-BC68-3311714A69AD"}, "partition 3 belongs to a dynamic disk"},
-		"damaged volume":     {overwritten(11, "\xff\xff\xff"), "partition 3 can't be read.*chkdsk"},
+		"damaged volume":     {overwritten(11, "\xff\xff\xff"), "partition 3 is unreadable.*chkdsk"},
 		"damaged hive":       {phony{files: map[string]string{"Windows/System32/config/SYSTEM": "regf" + strings.Repeat("\x07", 9000)}}, `read Select in .*SYSTEM: hivexregedit fails`},
-		"no Windows":         {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows")) }}, "no Windows is found on the disk"},
+		"no Windows":         {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows")) }}, "no Windows installation found on the disk"},
 		"32 bits":            {phony{processor: "x86"}, "is for x86"},
 		"Server 2008 R2":     {phony{build: "7601"}, "older than Windows 8"},
 		"newer than the ISO": {phony{build: "26100"}, "no driver netkvm for Windows Server 2025.*is for 2k19, 2k22"},
@@ -292,7 +292,7 @@ func TestRefusals(t *testing.T) {
 				t.Fatal("it is not full")
 			}
 		}}, "the volume is full"},
-		"a folder is missing": {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows/Setup")) }}, `write Windows.Setup.* its folder is not there`},
+		"a folder is missing": {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows/Setup")) }}, `write Windows.Setup.* its directory does not exist`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -309,20 +309,20 @@ func TestRefusals(t *testing.T) {
 	t.Run("a partition that is cut off", func(t *testing.T) {
 		image := phony{}.disk(t)
 		must(t, os.Truncate(image, (windowsAt+windowsSectors-1)*512))
-		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partition 3 goes beyond the end") {
+		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partition 3 extends beyond the end") {
 			t.Errorf("exit code %d: %s", code, said)
 		}
 	})
 	t.Run("two systems", func(t *testing.T) {
 		image := phony{}.disk(t)
 		patch(t, image, recoveryAt*512, get(t, ntfs(t, windowsAt-recoveryAt, func(c string) { put(t, c+"/Windows/System32/config/SYSTEM", "regf") })))
-		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partitions 2 and 3 both have a Windows") {
+		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partitions 2 and 3 both contain Windows") {
 			t.Errorf("exit code %d: %s", code, said)
 		}
 	})
 	t.Run("before anything is read", func(t *testing.T) {
 		image := put(t, filepath.Join(t.TempDir(), "empty.raw"), strings.Repeat("\x00", 1<<16))
-		for wrong, says := range map[string]string{iso(t): "no ISO of virtio-win", image: "no image of a CD", t.TempDir(): "it is a folder", image + ".iso": "no such file"} {
+		for wrong, says := range map[string]string{iso(t): "not a virtio-win", image: "not a CD", t.TempDir(): "it is a directory", image + ".iso": "no such file"} {
 			target, said, code := importDisk(t, wrong, image)
 			if left, _ := os.ReadDir(filepath.Dir(target)); code != 1 || !strings.Contains(said, says) || len(left) != 0 {
 				t.Errorf("exit code %d, and %v is left: %s", code, left, said)
@@ -357,7 +357,7 @@ scsi0:1.fileName = "data.vmdk"
 `)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) { // a poll
 		said, code := pollux(t, "guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--dry-run")
-		if code == 0 && strings.Contains(said, "`--virtio-win virtio-win.iso` puts it in") && !strings.Contains(said, "No daemon") {
+		if code == 0 && strings.Contains(said, "`--virtio-win virtio-win.iso` injects it along") && !strings.Contains(said, "No daemon") {
 			break
 		} else if time.Now().After(end) {
 			t.Fatalf("exit code %d: %s", code, said)
@@ -367,7 +367,7 @@ scsi0:1.fileName = "data.vmdk"
 	move := func(iso string, more ...string) (string, int) {
 		return pollux(t, append([]string{"guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--virtio-win", iso}, more...)...)
 	}
-	if said, code := move(medium, "--dry-run"); code != 0 || !strings.Contains(said, "are put into the disk scsi0:0") || strings.Contains(said, "INACCESSIBLE_BOOT_DEVICE") {
+	if said, code := move(medium, "--dry-run"); code != 0 || !strings.Contains(said, "are installed on disk scsi0:0") || strings.Contains(said, "INACCESSIBLE_BOOT_DEVICE") {
 		t.Errorf("a dry run, exit code %d: %s", code, said)
 	}
 	if said, _ := move(medium, "--dry-run", "-o", "json"); !strings.Contains(said, `"hyperv": true`) || !strings.Contains(said, `"clock": "localtime"`) {
@@ -394,7 +394,7 @@ scsi0:1.fileName = "data.vmdk"
 		t.Errorf("for a script, exit code %d: %s", code, said)
 	}
 	again, said, code := importDisk(t, medium, disks+"disk0.raw")
-	if code != 0 || !strings.Contains(said, "has viostor already") {
+	if code != 0 || !strings.Contains(said, "already has viostor") {
 		t.Fatalf("once more, exit code %d: %s", code, said)
 	}
 	outcome{release: "2k25"}.check(t, p, system, again)

@@ -280,7 +280,7 @@ func (f *fields) number(base, size int) uint64 {
 	}
 	n, err := strconv.ParseUint(w, base, size)
 	if err != nil {
-		f.err = fmt.Errorf("%q is no number of base %d and at most %d bits", short(w), base, size)
+		f.err = fmt.Errorf("%q is not a number of base %d and at most %d bits", short(w), base, size)
 	}
 	return n
 }

@@ -65,7 +65,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		{"another file", "pollux-profile 1", "#!/bin/sh", `line 1: "#!/bin/sh" where "pollux-profile 1" is expected`},
 		{"a later version", "pollux-profile 1", "pollux-profile 2", "line 1:"},
 		{"an unknown word", "tsc 2794750", "serial 1234", `line 7: "serial" is no word of a profile`},
-		{"no number", "2794750", "fast", `line 7: "fast" is no number`},
+		{"no number", "2794750", "fast", `line 7: "fast" is not a number`},
 		{"a leaf that was cut off", " 69746e65\ncpuid", "\ncpuid", "line 9: it ends too early"},
 		{"a leaf with more", " 69746e65\ncpuid", " 69746e65 1\ncpuid", `line 9: "1" is too much`},
 		{"a leaf twice", "cpuid 00000007 0", "cpuid 00000000 -", "line 10: it was said before"},

@@ -125,7 +125,7 @@ func (e *Engine) renew() (words string, err error) {
 		return "", fmt.Errorf("%w: the process that starts swtpm has ended", tpm.ErrUnusable)
 	case <-limit.C:
 		e.minder.Close()
-		return "", fmt.Errorf("%w: the process that starts swtpm does not answer", tpm.ErrUnusable)
+		return "", fmt.Errorf("%w: the process that starts swtpm is not responding", tpm.ErrUnusable)
 	}
 	words = plain.Text(strings.Join(strings.Fields(a.text[1:]), " "))
 	if len(a.files) != 2 {

@@ -101,7 +101,7 @@ func start(program string) (_ *child, err error) {
 	// swtpm insists on files for its state, which has the guest's secrets: they stay in memory. A confined minder has nothing but its own /tmp.
 	if c.dir, err = os.MkdirTemp("/dev/shm", "pollux-tpm-"); err != nil {
 		if c.dir, err = os.MkdirTemp("/tmp", "pollux-tpm-"); err != nil {
-			return nil, fmt.Errorf("make a directory for swtpm: %w", err)
+			return nil, fmt.Errorf("create a directory for swtpm: %w", err)
 		}
 	}
 	var control, data *os.File

@@ -181,7 +181,7 @@ func (v View) disclaims() []pact.Command {
 		}
 		role := p == a.Primary && a.Runs() || p == a.Replica && a.Mode == pact.Protected
 		if role && !a.IsGone(p) || unmarked(p) {
-			say = append(say, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: p, NoMarker: unmarked(p), Reason: "the process has ended"})
+			say = append(say, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: p, NoMarker: unmarked(p), Reason: "the process has exited"})
 		}
 	}
 	return say
@@ -201,13 +201,13 @@ func (v View) idle(p *Steps, allGone bool) {
 	}
 	if a.Desired != pact.DesiredRunning && v.Order == nil {
 		if allGone && a.Primary.Host == v.Host {
-			p.Say = []pact.Command{{Kind: pact.Stop, Guest: a.Guest, Term: a.Term, By: a.Primary, Reason: "its processes have ended, and it is meant to be stopped"}}
+			p.Say = []pact.Command{{Kind: pact.Stop, Guest: a.Guest, Term: a.Term, By: a.Primary, Reason: "its processes have exited, and it is meant to be stopped"}}
 		}
 		others(func(Process) bool { return false })
 		return
 	}
 	if v.Ending {
-		p.Blocked = v.Host + " shuts down; the guest starts again when it is back"
+		p.Blocked = v.Host + " is shutting down; the guest starts again when it is back"
 		others(func(Process) bool { return false })
 		return
 	}
@@ -218,7 +218,7 @@ func (v View) idle(p *Steps, allGone bool) {
 		return
 	}
 	if v.Order != nil && v.Disk.State == "inconsistent" && !v.Order.Inconsistent {
-		p.Blocked = why + ": its blocks are of different moments. Restore a backup, or order the start with --accept-inconsistent as well"
+		p.Blocked = why + ": its blocks are from different points in time. Restore a backup, or add --accept-inconsistent to the start command"
 		others(func(o Process) bool { return true })
 		return
 	}
@@ -258,7 +258,7 @@ func (v View) Bars() string {
 		return ""
 	}
 	if v.Disk.Unread != "" {
-		return "what this host's disk copy is can't be read: " + v.Disk.Unread
+		return "the state of this host's disk copy can't be read: " + v.Disk.Unread
 	}
 	switch v.Disk.State {
 	case "outdated", "inconsistent":
@@ -270,16 +270,16 @@ func (v View) Bars() string {
 		case c.Party.Host == v.Host && v.Disk.Term >= c.Term:
 			return ""
 		case c.Party.Host == v.Host && (v.Disk.Lost || c.Term <= v.Disk.Made):
-			return fmt.Sprintf("this host was primary from term %d on, and its disk copy is lost: restore the guest's directory, or order a start that names the loss", c.Term)
+			return fmt.Sprintf("this host was primary from term %d on, and its disk copy is lost: restore the guest's directory, or start it with --accept-loss", c.Term)
 		}
-		return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; its daemon has to say", c.Party.Host, c.Term)
+		return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; waiting for its daemon", c.Party.Host, c.Term)
 	}
 	switch {
 	case a.SecondDisk() == v.Host && v.hasCleanStop():
 	case a.CurrentDisk.Host != v.Host:
 		return fmt.Sprintf("the current disk is on %s", a.CurrentDisk.Host)
 	case v.Disk.Term < a.CurrentDisk.Term:
-		return fmt.Sprintf("the disk here bears a marker of term %d, the current one bears %d: it was replaced, or restored from an old copy", v.Disk.Term, a.CurrentDisk.Term)
+		return fmt.Sprintf("the disk here is marked with term %d, the current one with %d: it was replaced, or restored from an old copy", v.Disk.Term, a.CurrentDisk.Term)
 	}
 	return ""
 }

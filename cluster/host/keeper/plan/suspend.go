@@ -26,9 +26,9 @@ func (v View) suspended(p *Steps) {
 	switch {
 	case !wanted || !v.Resumes:
 	case v.Ending:
-		p.Blocked = v.Host + " shuts down; the guest is resumed when it is back"
+		p.Blocked = v.Host + " is shutting down; the guest is resumed when it is back"
 	case v.Disk.Unread != "":
-		p.Blocked = "what this host's disk copy is can't be read: " + v.Disk.Unread
+		p.Blocked = "the state of this host's disk copy can't be read: " + v.Disk.Unread
 	default:
 		p.Blocked = cmp.Or(v.Unfit, v.Waits)
 	}
@@ -60,11 +60,11 @@ func (v View) imageNews() []pact.Command {
 	case v.Image.Unusable != "":
 		c.Reason = v.Image.Unusable
 	case writer >= 0:
-		c.Reason = "the guest's process ended before its memory was saved"
+		c.Reason = "the guest's process exited before its memory was saved"
 	case !v.Image.Whole:
 		c.Reason = "the file with the saved memory is gone"
 	case v.Disk.State == "inconsistent":
-		c.Reason = "a disk or its mark is gone or damaged"
+		c.Reason = "a disk or its state file is missing or damaged"
 	default:
 		return nil
 	}

@@ -46,7 +46,7 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 	for f := range pids {
 		owned, err := h.owns(f, pids[f])
 		if err != nil {
-			return nil, fmt.Errorf("look whose process %d is: %w", pids[f], err)
+			return nil, fmt.Errorf("identify process %d: %w", pids[f], err)
 		}
 		if owned {
 			paths = append(paths, f)
@@ -62,7 +62,7 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 	for _, f := range paths {
 		guest, incarnation, ok := parseBase(strings.TrimSuffix(filepath.Base(f), configSuffix))
 		if !ok {
-			log.Warn("a file that is no process's", zap.String("file", f))
+			log.Warn("a file belongs to no process", zap.String("file", f))
 			continue
 		}
 		party := pact.Party{Host: h.host, Incarnation: incarnation}
@@ -79,12 +79,12 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 		}
 		if err != nil {
 			// It may live, with the guest's disks in its hands. Who took it for gone would say so to the cluster.
-			return nil, fmt.Errorf("look whether process %d of guest %s lives: %w", pid, guest, err)
+			return nil, fmt.Errorf("check whether process %d of guest %s is alive: %w", pid, guest, err)
 		}
 		p.log.Info("process found", zap.Int("pid", pid))
 		// An earlier daemon may have died while it had the process hang by an operator's order.
 		if err := p.proc.Signal(unix.SIGCONT); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			return nil, fmt.Errorf("let process %d of guest %s go on: %w", pid, guest, err)
+			return nil, fmt.Errorf("resume process %d of guest %s: %w", pid, guest, err)
 		}
 		go p.converse(ctx)
 		found = append(found, p)

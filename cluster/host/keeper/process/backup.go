@@ -49,7 +49,7 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]link.Message, er
 		return err
 	}
 	if len(orders) == 0 {
-		return errors.New("the guest has no disk that it writes to")
+		return errors.New("the guest has no writable disk")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -42,7 +42,7 @@ func (j *BackupJob) Wait(ctx context.Context) error {
 	}
 }
 
-const backupCutOff = "the guest's process has ended, or could not be reached, before the backup was whole"
+const backupCutOff = "the guest's process exited or became unreachable before the backup was complete"
 
 // Stop has the process give the backup up, unless it is over.
 func (j *BackupJob) Stop() error {
@@ -57,7 +57,7 @@ func (j *BackupJob) Stop() error {
 // StopBackup has the process give up the backup that it makes.
 func (p *Process) StopBackup() error {
 	if !p.Follows(link.OrderBackupStop) {
-		return errors.New("the guest's process is of an earlier version, which can't stop a backup")
+		return errors.New("the guest's process runs an earlier version, which can't stop a backup")
 	}
 	p.Order(link.OrderBackupStop)
 	return nil

@@ -65,7 +65,7 @@ func (c *confiner) confine(p *link.ProcessConfig) error {
 	}
 	p.Confine.Root = filepath.Join(c.cfg.ProcessDir(), "root")
 	if err := os.MkdirAll(p.Confine.Root, 0o700); err != nil {
-		return fmt.Errorf("make the directory that a confined process begins in: %w", err)
+		return fmt.Errorf("create the sandbox's root directory: %w", err)
 	}
 	p.PKI = c.certificateDir()
 	return c.copyCertificates()
@@ -80,7 +80,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 	first := c.cfg.DataPlane.FirstUser
 	ours := func(gid uint32) bool { return gid > first && gid-first < forkUser }
 	if gid, err := disks.Group(dir); err != nil {
-		return 0, fmt.Errorf("look at the guest's directory: %w", err)
+		return 0, fmt.Errorf("inspect the guest's directory: %w", err)
 	} else if ours(gid) {
 		return gid, nil
 	}
@@ -104,7 +104,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 		_ = os.Chown(dir, -1, int(user))
 		return user, nil
 	}
-	return 0, fmt.Errorf("no number between %d and %d is free for the guest's user: remove guests below %s that are not needed any more, or set dataplane.first_user to another range",
+	return 0, fmt.Errorf("no user ID between %d and %d is free for the guest: remove unneeded guests below %s, or set dataplane.first_user to another range",
 		first, first+guestUsers-1, filepath.Join(c.cfg.StateDir, "deleted"))
 }
 
@@ -114,7 +114,7 @@ func (c *confiner) trusted(dir string) error {
 	first := c.cfg.DataPlane.FirstUser
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("look at the guest's directory: %w", err)
+		return fmt.Errorf("inspect the guest's directory: %w", err)
 	}
 	for _, e := range entries {
 		if disks.IsMark(e.Name()) || disks.MemoryTerm(e.Name()) != 0 {
@@ -129,8 +129,7 @@ func (c *confiner) trusted(dir string) error {
 			return err
 		}
 		if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Uid >= first && st.Uid-first < guestUsers {
-			return fmt.Errorf("%s belongs to user %d, which is a guest's: its process has put it there, which it has no reason to; "+
-				"take the guest for compromised, and look at the file before you remove it", path, st.Uid)
+			return fmt.Errorf("%s is owned by user %d, so a guest's process created it unexpectedly; treat the guest as compromised, and inspect the file before you remove it", path, st.Uid)
 		}
 	}
 	return nil
@@ -142,7 +141,7 @@ func (c *confiner) copyCertificates() error {
 	defer c.mu.Unlock()
 	dir, group := c.certificateDir(), int(c.cfg.DataPlane.FirstUser)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("make the directory of the processes' certificates: %w", err)
+		return fmt.Errorf("create the directory of the processes' certificates: %w", err)
 	}
 	_ = os.Chown(dir, -1, group) // where there are no such groups the processes stay this user's
 	for _, name := range certificates {
@@ -196,7 +195,7 @@ func (c *confiner) keepCertificates(ctx context.Context, log *zap.Logger) {
 			text = err.Error()
 		}
 		if text != "" && text != said {
-			log.Error("processes go on with the certificates that they have", zap.String("reason", text))
+			log.Error("processes keep their current certificates", zap.String("reason", text))
 		}
 		said = text
 	}

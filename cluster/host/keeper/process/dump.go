@@ -35,7 +35,7 @@ func (p *Process) Dump(o link.Order, targets hostfile.Targets) error {
 	p.mu.Unlock()
 	if !takes {
 		if err := targets.Check(o.Path); err != nil {
-			return fmt.Errorf("make the file of the dump: %w", err)
+			return fmt.Errorf("create the file of the dump: %w", err)
 		}
 		p.Give(o)
 		return nil
@@ -48,7 +48,7 @@ func (p *Process) Dump(o link.Order, targets hostfile.Targets) error {
 	defer p.mu.Unlock()
 	if err != nil {
 		p.dump = dump{}
-		return fmt.Errorf("make the file of the dump: %w", err)
+		return fmt.Errorf("create the file of the dump: %w", err)
 	}
 	p.dump.file = info
 	if p.status != nil { // whoever looks now is not told how the last one has ended

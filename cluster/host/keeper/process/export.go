@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNoExport says that a process can't export its disks. Until level 3: there are such processes.
-var ErrNoExport = errors.New("the replica's process is of an earlier version, which exports no disks: bring it to the installed one with `pollux guest renew`")
+var ErrNoExport = errors.New("the replica's process runs an earlier version, which can't export disks: upgrade it with `pollux guest renew`")
 
 // Export has a replica's process serve a moment of its disks, and returns the socket on which it does. Closing that ends the export.
 func (p *Process) Export(limits link.ForkLimits) (*os.File, error) {
@@ -27,7 +27,7 @@ func (p *Process) Export(limits link.ForkLimits) (*os.File, error) {
 func forkSockets() (origin, socket *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a socket for a fork: %w", err)
+		return nil, nil, fmt.Errorf("create a socket for a fork: %w", err)
 	}
 	return os.NewFile(uintptr(fds[0]), "fork"), os.NewFile(uintptr(fds[1]), "origin"), nil
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // ErrNoFork says that a process can't be forked. Until level 3: there are such processes.
-var ErrNoFork = errors.New("the replica's process is of an earlier version, which can't be forked: bring it to the installed one with `pollux guest renew`")
+var ErrNoFork = errors.New("the replica's process runs an earlier version, which can't be forked: upgrade it with `pollux guest renew`")
 
 const (
 	// forkWordsMax bounds a text of a fork's process, in bytes.
@@ -111,7 +111,7 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 		var s link.ForkState
 		if json.Unmarshal(lines.Bytes(), &s) != nil {
 			if others++; others <= forkLogLines {
-				log.Warn("a fork's process says", zap.String("line", plain.Short(lines.Text(), forkWordsMax)))
+				log.Warn("output of a fork's process", zap.String("line", plain.Short(lines.Text(), forkWordsMax)))
 			}
 			continue
 		}
@@ -132,7 +132,7 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state.Over == "" {
-		f.state.Over = fmt.Sprintf("the fork's process has ended (%v)", err)
+		f.state.Over = fmt.Sprintf("the fork's process has exited (%v)", err)
 	}
 }
 

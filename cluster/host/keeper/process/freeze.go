@@ -75,7 +75,7 @@ func CheckFreeze(command string, limit time.Duration) error {
 	switch {
 	case limit == 0:
 	case command != "freeze":
-		return fmt.Errorf("%w: a time limit belongs to freeze, not to %s", refusal.ErrRefused, command)
+		return fmt.Errorf("%w: a time limit applies only to freeze, not to %s", refusal.ErrRefused, command)
 	case limit < time.Second || limit > MaxFreeze:
 		return fmt.Errorf("%w: file systems can be frozen for 1s to %v, not for %v", refusal.ErrRefused, MaxFreeze, limit)
 	}
@@ -125,11 +125,11 @@ func (p *Process) freeze(ctx context.Context, limit time.Duration, ask func(comm
 		case <-ctx.Done():
 			return r, ctx.Err()
 		case <-p.exited:
-			return r, fmt.Errorf("%w: the guest's process has ended", refusal.ErrUnreachable)
+			return r, fmt.Errorf("%w: the guest's process has exited", refusal.ErrUnreachable)
 		case <-time.After(connectEvery):
 		}
 		if time.Now().After(end) {
-			return r, fmt.Errorf("%w: nothing is frozen, for the guest's process does not confirm the time limit", refusal.ErrUnreachable)
+			return r, fmt.Errorf("%w: nothing is frozen, because the guest's process did not confirm the time limit", refusal.ErrUnreachable)
 		}
 	}
 	if r.Answer, err = ask("freeze"); err != nil {

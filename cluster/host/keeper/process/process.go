@@ -212,6 +212,6 @@ func (p *Process) GoOn() {
 	p.hanging.Stop()
 	p.hanging = nil
 	if err := p.proc.Signal(unix.SIGCONT); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		p.log.Error("let the process go on", zap.Error(err))
+		p.log.Error("resume the process", zap.Error(err))
 	}
 }

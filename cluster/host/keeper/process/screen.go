@@ -19,7 +19,7 @@ func (p *Process) AskScreen(ctx context.Context, q link.ScreenQuestion) (a link.
 	defer context.AfterFunc(ctx, func() { mine.Close() })()
 	p.orderFork(link.Order{Kind: link.OrderScreen, Screen: &q}, theirs)
 	if err := json.NewDecoder(io.LimitReader(mine, link.ScreenAnswerMax)).Decode(&a); err != nil {
-		return a, fmt.Errorf("the guest's process has not answered: %w", err)
+		return a, fmt.Errorf("the guest's process has not responded: %w", err)
 	}
 	return a, nil
 }

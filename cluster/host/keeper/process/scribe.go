@@ -24,7 +24,7 @@ func (p *Process) MendScribe() bool {
 		return false
 	}
 	if err := p.sendScribe(); err != nil {
-		p.log.Error("nobody writes the process's events", zap.Error(err))
+		p.log.Error("the process has no event log writer", zap.Error(err))
 		return false
 	}
 	return true

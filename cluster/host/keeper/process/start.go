@@ -32,7 +32,7 @@ func modified(path string) time.Time {
 // spawn starts a new process. It gets a session of its own and lives on without the daemon, whose conversation with it ends with ctx.
 func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir string, log *zap.Logger, events func(any)) (*Process, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory for processes: %w", err)
+		return nil, fmt.Errorf("create the directory for processes: %w", err)
 	}
 	base := filepath.Join(dir, fmt.Sprintf("%s-%016x", cfg.Guest, uint64(cfg.Party.Incarnation)))
 	cfg.ControlSocket, cfg.AgentSocket, cfg.LogFile = base+socketSuffix, base+agentSuffix, ""
@@ -62,8 +62,8 @@ func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir st
 	if cfg.Confine.Root == "" {
 		cmd, err = start(0)
 	} else if cmd, err = start(processNamespaces); err != nil && cfg.Confine.Mode != link.ConfineRequired {
-		log.Warn("a process gets no mounts of its own", zap.String("guest", cfg.Guest), zap.Error(err))
-		cfg.Confine.Root, cfg.Confine.Why = "", "this host's daemon can't make namespaces: "+err.Error()
+		log.Warn("a process runs without a mount namespace", zap.String("guest", cfg.Guest), zap.Error(err))
+		cfg.Confine.Root, cfg.Confine.Why = "", "this host's daemon can't create namespaces: "+err.Error()
 		if err = writeConfig(base+configSuffix, cfg); err == nil {
 			cmd, err = start(0)
 		}
@@ -103,7 +103,7 @@ func writeConfig(path string, cfg link.ProcessConfig) error {
 }
 
 // errEnded says that a process is not there any more.
-var errEnded = errors.New("the process has ended")
+var errEnded = errors.New("the process has exited")
 
 // watch follows a process that is not a child of this daemon until it ends.
 func (p *Process) watch(pid int) error {

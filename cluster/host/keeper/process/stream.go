@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNoSeries says that a process can't tell the daemon what its disks hold. Until level 3: there are such processes.
-var ErrNoSeries = errors.New("the guest's process is of an earlier version, which makes no series of backups: bring it to the installed one with `pollux guest renew`")
+var ErrNoSeries = errors.New("the guest's process runs an earlier version without incremental backups: upgrade it with `pollux guest renew`")
 
 // Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backups.Receive). names say which disks;
 // "": that one is left out. path stands for the copy in the process's status and in its event. The process waits shortly before that moment
@@ -23,7 +23,7 @@ func (p *Process) Stream(path string, names []string) (*BackupJob, *os.File, err
 // StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are link.Order's MemoryRoom and Alone.
 func (p *Process) StreamWithMemory(path string, names []string, room int64, alone bool) (*BackupJob, *os.File, error) {
 	if !p.Follows(link.BackupMemory) { // until level 3
-		return nil, nil, errors.New("the guest's process is of an earlier version, which can't tell its memory: bring it to the installed one with `pollux guest renew`")
+		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
 	}
 	return p.stream(path, names, func(o *link.Order) { o.MemoryRoom, o.Alone = room, alone })
 }

@@ -52,7 +52,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 		return
 	}
 	if m.Hello == nil || m.Hello.Guest != p.Guest || m.Hello.Party != p.Party {
-		p.log.Error("another process answers on this one's socket", zap.Any("hello", m.Hello))
+		p.log.Error("another process is listening on this one's socket", zap.Any("hello", m.Hello))
 		return
 	}
 	p.mu.Lock()

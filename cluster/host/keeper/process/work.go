@@ -37,10 +37,10 @@ func (p *Process) Usage() (hostinfo.Usage, error) {
 
 func (p *Process) stat() (proc procfs.Proc, stat procfs.ProcStat, err error) {
 	if proc, err = procfs.NewProc(p.PID()); err != nil {
-		return proc, stat, fmt.Errorf("look at the guest's process: %w", err)
+		return proc, stat, fmt.Errorf("inspect the guest's process: %w", err)
 	}
 	if stat, err = proc.Stat(); err != nil {
-		return proc, stat, fmt.Errorf("read the guest's processor time: %w", err)
+		return proc, stat, fmt.Errorf("read the guest's CPU time: %w", err)
 	}
 	return proc, stat, nil
 }

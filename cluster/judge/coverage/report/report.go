@@ -29,7 +29,7 @@ type Report struct {
 func New(month string, now time.Time, guests []coverage.Coverage) (*Report, error) {
 	from, _, err := coverage.Month(month, now)
 	if err != nil {
-		return nil, fmt.Errorf("month %q: give one like 2026-12", month)
+		return nil, fmt.Errorf("month %q: specify one like 2026-12", month)
 	}
 	guests = slices.Clone(guests)
 	slices.SortFunc(guests, func(a, b coverage.Coverage) int { return cmp.Compare(a.Guest, b.Guest) })
@@ -86,25 +86,25 @@ func (r *Report) Headline() string {
 	}
 	while := ""
 	if unseen {
-		while = " while somebody saw it,"
+		while = " while it was monitored,"
 	} else if slices.ContainsFunc(all, func(c coverage.Coverage) bool { return known(c) < int64(to.Sub(from)/time.Second)-1 }) {
 		while = " while it was meant to run,"
 	}
 	switch {
 	case len(r.Guests) == 0:
-		return "Nothing is known of any guest in " + month
+		return "There is no data for any guest in " + month
 	case len(all) == 0 && slices.ContainsFunc(r.Guests, func(c coverage.Coverage) bool { return c.Starting }):
 		return "No guest has run yet in " + month
 	case len(all) == 0:
 		return "No guest was meant to run in " + month
 	case from.IsZero():
-		return "Nobody saw any guest in " + month
+		return "No guest was monitored in " + month
 	case lacking > 0 && disputed == lacking:
 		return fmt.Sprintf("Members disagree whether every guest was protected%s %s", while, r.span(from, to))
 	case len(missed) > 0:
 		return fmt.Sprintf("%s missed the objective in %s: %s", plain.Count(len(missed), "guest"), month, few(missed))
 	case lacking > 0:
-		return fmt.Sprintf("%d of %s lacked protection in %s, for %s at most", lacking, plain.Count(len(all), "guest"), month, Time(longest))
+		return fmt.Sprintf("%d of %s ran unprotected in %s, for %s at most", lacking, plain.Count(len(all), "guest"), month, Time(longest))
 	}
 	return fmt.Sprintf("Every guest was protected%s %s", while, r.span(from, to))
 }
@@ -154,16 +154,16 @@ func (r *Report) Remarks() (all []string) {
 		}
 	}
 	if len(unseen.guests) > 0 {
-		all = append(all, fmt.Sprintf("Nobody saw %s for %s.", few(unseen.guests), unseen.time()))
+		all = append(all, fmt.Sprintf("There is no data for %s for %s.", few(unseen.guests), unseen.time()))
 	}
 	for _, who := range slices.SortedFunc(maps.Keys(disputes), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		all = append(all, fmt.Sprintf("According to %s, but not to %s, %s lacked protection for %s.", who[0], who[1], few(disputes[who].guests), disputes[who].time()))
+		all = append(all, fmt.Sprintf("According to %s, but not to %s, %s ran unprotected for %s.", who[0], who[1], few(disputes[who].guests), disputes[who].time()))
 	}
 	if len(disputes) > 0 {
-		all = append(all, "Where members disagree, the worse counts.")
+		all = append(all, "Where members disagree, the worse state counts.")
 	}
 	if len(starting.guests) > 0 {
-		all = append(all, fmt.Sprintf("Being started: %s.", few(starting.guests)))
+		all = append(all, fmt.Sprintf("Starting: %s.", few(starting.guests)))
 	}
 	if len(never.guests) > 0 {
 		all = append(all, fmt.Sprintf("Not meant to run: %s.", few(never.guests)))

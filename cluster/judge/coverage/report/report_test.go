@@ -18,7 +18,7 @@ func december(t *testing.T) *Report {
 		{Guest: "first", Month: "2026-12"},
 		{Guest: "ehr", Month: "2026-12", Since: now.Add(-1_001_919 * time.Second), Until: now, ProtectedSeconds: 999_999, UnprotectedSeconds: 1850, DownSeconds: 10, UnknownSeconds: 60, MaxSeconds: 1800, LeftSeconds: -60,
 			DisputedSeconds: 600, Disputes: []coverage.Dispute{{State: "unprotected", Members: []string{"w"}, Others: []string{"a", "b"}, Seconds: 600}}, Causes: []coverage.Cause{
-				{Code: "host-silent", Host: "b", Text: "=the <daemon> of b\nis \"silent\"", Seconds: 1850}, {Code: "starting", Text: "it was being started", Down: true, Seconds: 10},
+				{Code: "host-silent", Host: "b", Text: "=the <daemon> of b\nis \"silent\"", Seconds: 1850}, {Code: "starting", Text: "it was starting", Down: true, Seconds: 10},
 			}},
 	})
 	if err != nil {
@@ -32,9 +32,9 @@ func TestTable(t *testing.T) {
 	december(t).Table(&b)
 	want := `December 2026 until 2026-12-22 14:30 UTC
 1 guest missed the objective in December 2026: ehr.
-Nobody saw ehr for 1m.
-According to w, but not to a and b, ehr lacked protection for 10m.
-Where members disagree, the worse counts.
+There is no data for ehr for 1m.
+According to w, but not to a and b, ehr ran unprotected for 10m.
+Where members disagree, the worse state counts.
 Not meant to run: first.
 
 GUEST  SINCE             PROTECTED  UNPROTECTED  DOWN  NOT KNOWN  OBJECTIVE  LEFT
@@ -43,7 +43,7 @@ pacs   2026-12-11 00:43  100.000 %  0s           0s    0s         -          -
 
 Why:
 ehr  30m50s  =the <daemon> of b\nis "silent"
-ehr  10s     down: it was being started
+ehr  10s     down: it was starting
 
 Members disagree:
 ehr  10m  unprotected according to w, but not to a and b
@@ -89,14 +89,14 @@ func TestHeadlines(t *testing.T) {
 		{"a month that begins by another clock", "2026-11", berlin, []coverage.Coverage{guest(at(10, 31, 23, 0), at(11, 30, 23, 0), 0, 0, 0, 0)}, "Every guest was protected throughout November 2026", true},
 		{"the end of a month", "2026-11", time.UTC, []coverage.Coverage{guest(at(11, 9, 0, 0), at(12, 1, 0, 0), 0, 0, 0, 0)}, "Every guest was protected from 00:00 on 9 November 2026 to the end of the month", true},
 		{"all were deleted", "", time.UTC, []coverage.Coverage{guest(at(12, 1, 0, 0), at(12, 9, 0, 0), 0, 0, 0, 0)}, "Every guest was protected from the beginning of December 2026 to 00:00 on 9 December 2026", true},
-		{"a day that nobody saw", "2026-11", time.UTC, []coverage.Coverage{guest(at(11, 1, 0, 0), at(12, 1, 0, 0), 0, 0, 86400, 0)}, "Every guest was protected while somebody saw it, throughout November 2026", false},
-		{"a start that failed", "", time.UTC, []coverage.Coverage{always, guest(at(12, 9, 0, 0), now, 0, 3600, 0, 0)}, "1 of 2 guests lacked protection in December 2026, for 1h at most", false},
+		{"a day that nobody saw", "2026-11", time.UTC, []coverage.Coverage{guest(at(11, 1, 0, 0), at(12, 1, 0, 0), 0, 0, 86400, 0)}, "Every guest was protected while it was monitored, throughout November 2026", false},
+		{"a start that failed", "", time.UTC, []coverage.Coverage{always, guest(at(12, 9, 0, 0), now, 0, 3600, 0, 0)}, "1 of 2 guests ran unprotected in December 2026, for 1h at most", false},
 		{"the objective is missed", "", time.UTC, []coverage.Coverage{missed, always}, "1 guest missed the objective in December 2026: ehr", false},
 		{"by the word of one member", "", time.UTC, []coverage.Coverage{doubtful, always}, "Members disagree whether every guest was protected since the beginning of December 2026", false},
 		{"by the word of one member, and another guest in truth", "", time.UTC, []coverage.Coverage{doubtful, missed}, "2 guests missed the objective in December 2026: ehr and ehr", false},
-		{"nobody saw anything", "", time.UTC, []coverage.Coverage{{Guest: "ehr", UnknownSeconds: 60}}, "Nobody saw any guest in December 2026", false},
+		{"nobody saw anything", "", time.UTC, []coverage.Coverage{{Guest: "ehr", UnknownSeconds: 60}}, "No guest was monitored in December 2026", false},
 		{"none was started", "", time.UTC, []coverage.Coverage{{Guest: "ehr"}}, "No guest was meant to run in December 2026", false},
-		{"there is none", "", time.UTC, nil, "Nothing is known of any guest in December 2026", false},
+		{"there is none", "", time.UTC, nil, "There is no data for any guest in December 2026", false},
 	} {
 		r, err := New(c.month, now.In(c.zone), c.guests)
 		if err != nil {

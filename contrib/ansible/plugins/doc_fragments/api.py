@@ -22,7 +22,7 @@ options:
     description: The token itself, from a vault. It is used in the place of I(token_file).
     type: str
   timeout:
-    description: For how many seconds to wait for each order.
+    description: Seconds to wait for each operation.
     type: int
     default: 600
 """

@@ -110,9 +110,9 @@ class Client:
         try:
             connection.connect()
         except ssl.SSLCertVerificationError as e:
-            raise Error(f"who answers is not {connection.name} of the cluster of ca_file ({e.verify_message})", "unavailable") from None
+            raise Error(f"the server is not {connection.name} of the cluster of ca_file ({e.verify_message})", "unavailable") from None
         except OSError as e:
-            raise Error(f"the daemon does not answer ({e}): is api_address set there?", "unavailable") from None
+            raise Error(f"the daemon is not responding ({e}): is api_address set there?", "unavailable") from None
         try:
             headers = {"Authorization": "Bearer " + self.token, "Content-Type": "application/json"}
             connection.request(method, where, None if body is None else json.dumps(body), headers)
@@ -120,8 +120,8 @@ class Client:
             return response, response.read()
         except (OSError, http.client.HTTPException) as e:
             if method == "GET":
-                raise Error(f"the answer has broken off ({e})", "unavailable") from None
-            raise Error(f"the answer has broken off ({e}): nobody can say whether it was done. Run the task again", "outcome_unknown") from None
+                raise Error(f"the response was interrupted ({e})", "unavailable") from None
+            raise Error(f"the response was interrupted ({e}): it is unknown whether it was done. Run the task again", "outcome_unknown") from None
         finally:
             connection.close()
 
@@ -143,7 +143,7 @@ class Client:
         pause = POLL_SECONDS
         while not (found := look()):
             if time.monotonic() >= deadline:
-                raise Error(f"{what} is ordered, and not done within {self.timeout} s: it goes on", "timeout")
+                raise Error(f"{what} was requested, and not done within {self.timeout} s: it continues", "timeout")
             time.sleep(pause)
             pause = min(2 * pause, 2)
         return found

@@ -11,7 +11,7 @@ options:
   zone: {description: "The schedule's time zone, like C(Europe/Berlin). In a new plan UTC.", type: str}
   no_freeze: {description: Leave the file systems of the guest unfrozen., type: bool}
   keep: {description: How many of the newest backups can always be restored., type: int}
-  full_every: {description: How many backups a series has. Its first one has the whole disks., type: int}
+  full_every: {description: Length of a backup chain. Its first backup is a full backup., type: int}
   check: {description: Read each backup back before it counts as good., type: bool}
 """
 

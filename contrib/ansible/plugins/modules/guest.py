@@ -4,7 +4,7 @@ short_description: Make, change, start, stop or delete a guest
 description:
   - Only what a task names is looked at. A new guest gets the rest as from C(pollux guest create).
   - A guest is never stopped to change it. What can't change while it runs waits for its next stop, as with C(pollux guest set),
-    or is refused. Disks and network cards are never removed.
+    or is refused. Disks and NICs are never removed.
 extends_documentation_fragment: pollux.cluster.api
 options:
   name: {description: The guest's name., type: str, required: true}
@@ -17,7 +17,7 @@ options:
     choices: [present, started, protected, stopped, absent]
     default: present
   force: {description: "With C(stopped) or C(absent): end a running guest at once, as by pulling its plug.", type: bool, default: false}
-  clone: {description: A guest of which a new one is a copy. It is not looked at where the guest exists., type: str}
+  clone: {description: The guest to clone. Ignored if the guest exists., type: str}
   hosts: {description: "Hosts that may hold a copy, the first one starts it. For a new guest where the cluster has two: both.", type: list, elements: str}
   firmware: {description: Boot from the guest's own disk. It can't be changed., type: str, choices: [uefi]}
   kernel: {description: "Or boot this file of the hosts, or C(builtin:ledger). It can't be changed.", type: str}
@@ -25,7 +25,7 @@ options:
   cmdline: {description: "The kernel's command line. It can't be changed, and is not logged: it may hold passwords.", type: str}
   memory: {description: "Like C(4G). Units are powers of 1,024.", type: str}
   cpus: {description: Virtual CPUs., type: int}
-  cpu: {description: "The processor that it sees: C(pair), C(host) or a level like C(x86-64-v3). It changes only while the guest is stopped.", type: str}
+  cpu: {description: "The CPU model: C(pair), C(host) or a level like C(x86-64-v3). It changes only while the guest is stopped.", type: str}
   os: {description: Its system. It changes only while the guest is stopped., type: str, choices: [linux, windows]}
   disks:
     description: Its disks, from the first one on.
@@ -36,7 +36,7 @@ options:
       bus: {description: What it is to the guest., type: str, choices: [virtio, nvme]}
       serial: {description: The serial number that the guest reads. It can't be changed., type: str}
   networks:
-    description: Its network cards, from the first one on.
+    description: Its NICs, in order.
     type: list
     elements: dict
     suboptions:
@@ -50,7 +50,7 @@ options:
   tpm: {description: A TPM 2.0. It can't be taken away., type: bool}
   on_panic: {description: What becomes of it when it has crashed., type: str, choices: [restart, stop, keep]}
   on_poweroff: {description: What happens when it powers itself off., type: str, choices: [stop, restart]}
-  stop_timeout: {description: "Seconds from the power button to force; 0: as its host's configuration says.", type: int}
+  stop_timeout: {description: "Shutdown timeout in seconds; 0: the host's default.", type: int}
   start_after: {description: Guests that are to be up before it starts., type: list, elements: str}
   unprotected_max: {description: "Its objective: seconds in a month for which it may be without protection; 0: none.", type: int}
   tags: {description: All its tags., type: list, elements: str}

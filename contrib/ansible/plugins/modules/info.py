@@ -1,6 +1,6 @@
 DOCUMENTATION = r"""
 module: info
-short_description: Tell how the cluster and its guests are
+short_description: Show the status of the cluster and its guests
 description: It changes nothing. A viewer's token is enough.
 extends_documentation_fragment: pollux.cluster.api
 """
@@ -17,8 +17,8 @@ EXAMPLES = r"""
 RETURN = r"""
 guests: {description: "By name, each as C(pollux guest status -o json) has it, without its kernel's command line.", returned: always, type: dict}
 members: {description: "Hosts and witnesses by name, as C(pollux host list -o json) has them.", returned: always, type: dict}
-quorum: {description: "How many voters there are, and how many answer.", returned: always, type: dict}
-alarms: {description: "What somebody should do something about, in sentences.", returned: always, type: list}
+quorum: {description: "How many voters there are, and how many are reachable.", returned: always, type: dict}
+alarms: {description: "The active alarms, as text.", returned: always, type: list}
 readiness: {description: "What may fail now. C(safe) says that any one machine may, and C(sentence) is the first line of C(pollux status).", returned: always, type: dict}
 """
 

@@ -17,7 +17,7 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
-guests: {description: What becomes of each guest that has something on the host., returned: where it is ordered, type: list}
+guests: {description: What becomes of each guest that has something on the host., returned: when changed, type: list}
 """
 
 from ..module_utils.api import Error

@@ -31,7 +31,7 @@ def work(task):
     known = task.api.get("guests", guest, "snapshots")
     has = any(s["name"] == name for s in known["snapshots"] or [])
     if not has and known.get("silent"):
-        raise Error(f"nobody can say whether there is a snapshot {name}: {', '.join(known['silent'])} does not answer", "unavailable")
+        raise Error(f"it is unknown whether there is a snapshot {name}: {', '.join(known['silent'])} is not responding", "unavailable")
     if not task.differs(dict(snapshot=name) if has else {}, dict(snapshot=name) if wanted else {}):
         return
     if wanted:

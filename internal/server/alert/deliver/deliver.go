@@ -108,7 +108,7 @@ func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 	case alert.Collector:
 		return testCollector(ctx, r, l) // it gets no other letters
 	default:
-		err = fmt.Errorf("there is no way to a receiver of the kind %q", r.Kind)
+		err = fmt.Errorf("unsupported receiver kind %q", r.Kind)
 	}
 	return explain(err, r)
 }
@@ -142,23 +142,23 @@ func explain(err error, r alert.Receiver) error {
 	advice := ""
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		advice = "its certificate has ended, or this member's clock is wrong: have the certificate renewed there"
+		advice = "its certificate has expired, or this member's clock is wrong: renew the server's certificate"
 	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
-		advice = "its certificate has its name in an outdated place only: have one made there with the name as subjectAltName"
+		advice = "its certificate has only a common name: reissue it with the name as subjectAltName"
 	case errors.Is(err, errUnknown), strings.Contains(text, "tls: certificate required"), strings.Contains(text, "tls: bad certificate"), strings.Contains(text, "tls: unknown certificate authority") && strings.Contains(text, "remote error"):
-		advice = "it wants a certificate that it knows from this side: give one by --certificate and --key-file"
+		advice = "it requires a trusted client certificate: specify one with --certificate and --key-file"
 	case errors.As(err, &unknown):
-		advice = "its certificate is signed by nobody whom this member trusts: give the file with its CA's certificate by --ca"
+		advice = "its certificate is signed by an unknown CA: specify the CA's certificate file with --ca"
 	case errors.As(err, &name):
-		advice = "name the server as its certificate does"
+		advice = "use the server name that is in its certificate"
 	case errors.As(err, &record):
-		advice = "it does not speak TLS at this port: another port, or another --security"
+		advice = "it does not use TLS on this port: try another port, or another --security"
 	case errors.As(err, &dns):
-		advice = "look at this member's name server, or give an IP address"
+		advice = "check this member's DNS server, or specify an IP address"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		advice = "nothing listens there: is the port right?"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, syscall.ETIMEDOUT), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH), isTimeout(err):
-		advice = "it does not answer: is there a way to it from this member, and does no firewall stand between?"
+		advice = "it is not responding: check the route from this member, and firewalls"
 	}
 	if advice != "" {
 		text += ": " + advice

@@ -95,9 +95,9 @@ func confirmed(ctx context.Context, c net.Conn, listen time.Duration) error {
 	_ = c.SetReadDeadline(time.Now().Add(listen))
 	switch _, err := c.Read(make([]byte, 1)); {
 	case err == nil:
-		return errors.New("it answers, which syslog never does: is the port right?")
+		return errors.New("it sends a response, which syslog never does: is the port right?")
 	case !errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("it has hung up first: %w", err)
+		return fmt.Errorf("it closed the connection first: %w", err)
 	}
 	end, _ := ctx.Deadline()
 	_ = c.SetReadDeadline(end)

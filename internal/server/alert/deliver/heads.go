@@ -11,8 +11,8 @@ import (
 
 // headsText is the mail with a member's heads. Each stays the checkpoint that it is, whose first three lines are short enough not to be broken.
 func headsText(l Letter) string {
-	return fmt.Sprintf("Keep this message where the administrators of the cluster %s can't change it. It has the heads of the logs that %s holds.\n"+
-		"Any later archive has to continue them: pollux events verify DIR --heads FILE\n\n%s", l.Cluster, l.From, strings.Join(l.Heads, "\n"))
+	return fmt.Sprintf("Keep this message where the administrators of the cluster %s can't change it. It contains the heads of the logs that %s holds.\n"+
+		"Any later archive must be consistent with them: pollux events verify DIR --heads FILE\n\n%s", l.Cluster, l.From, strings.Join(l.Heads, "\n"))
 }
 
 // syslogLines are the letter by RFC 5424, in lines of at most so many bytes.

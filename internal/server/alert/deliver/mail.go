@@ -56,7 +56,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 			if server, err = c.DialToSMTPClientWithContext(ctx); err != nil {
 				err = cmp.Or(ctx.Err(), err)
 				for ; i < len(letters); i++ {
-					m.misses = append(m.misses, Miss{Place: i, Text: fmt.Sprintf("give a mail to %s: %v", r.Server, err)})
+					m.misses = append(m.misses, Miss{Place: i, Text: fmt.Sprintf("send mail through %s: %v", r.Server, err)})
 				}
 				break
 			}
@@ -95,11 +95,11 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 	case len(m.misses) == 0:
 		return nil
 	case m.reached:
-		m.error = fmt.Errorf("the mail server %s has not taken the mail for %d of %d addresses: %s", r.Server, len(m.misses), len(letters), strings.Join(problems, "; "))
+		m.error = fmt.Errorf("the mail server %s rejected the mail for %d of %d addresses: %s", r.Server, len(m.misses), len(letters), strings.Join(problems, "; "))
 	case len(problems) > 0 && ctx.Err() == nil:
-		m.error = fmt.Errorf("the mail server %s does not take the mail: %s", r.Server, problems[0])
+		m.error = fmt.Errorf("the mail server %s rejected the mail: %s", r.Server, problems[0])
 	default:
-		m.error = fmt.Errorf("give a mail to %s: %w", r.Server, err)
+		m.error = fmt.Errorf("send mail through %s: %w", r.Server, err)
 	}
 	return m
 }

@@ -131,7 +131,7 @@ func TestAMailServerThatIsAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	if err := Send(t.Context(), mailTo(l, alert.Plain), letter()); err == nil || strings.Count(err.Error(), "give a mail to") != 1 || !strings.Contains(err.Error(), "refused") {
+	if err := Send(t.Context(), mailTo(l, alert.Plain), letter()); err == nil || strings.Count(err.Error(), "send mail through") != 1 || !strings.Contains(err.Error(), "refused") {
 		t.Error(err)
 	}
 }

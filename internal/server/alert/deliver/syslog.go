@@ -78,9 +78,9 @@ func syslogLine(e event, l Letter, most int) string {
 		}
 	}
 	b.WriteString("] \xef\xbb\xbf") // the mark by which the message is known to be UTF-8
-	text := map[string]string{"cleared": "It is over: ", "open": "Still: "}[e.what] + e.Text
+	text := map[string]string{"cleared": "Cleared: ", "open": "Still: "}[e.what] + e.Text
 	if e.Remedy != "" && e.what != "cleared" {
-		text += " To do: " + e.Remedy
+		text += " Action: " + e.Remedy
 	}
 	return b.String() + plain.Short(text, max(most-b.Len(), 3))
 }
@@ -95,7 +95,7 @@ func token(s string) string {
 
 // errUnknown is wrapped where a server has asked who comes, nobody has said so, and it went no further. The server's own words may get lost: it says
 // them after the handshake of TLS 1.3, and hangs up.
-var errUnknown = errors.New("it has asked for a certificate, and got none")
+var errUnknown = errors.New("it requested a client certificate, and none is configured")
 
 // withSyslog connects to a syslog server, for as long as talk takes.
 func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error) (err error) {
@@ -136,7 +136,7 @@ func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error
 		}
 		secure := tls.Client(c, config)
 		if err := secure.HandshakeContext(ctx); err != nil {
-			return fmt.Errorf("agree on TLS with the syslog server %s: %w", r.Server, err)
+			return fmt.Errorf("TLS handshake with the syslog server %s: %w", r.Server, err)
 		}
 		c = secure
 	}
@@ -176,7 +176,7 @@ func leave(c net.Conn, server string) error {
 	_ = c.SetReadDeadline(time.Now().Add(closeWait))
 	_, err := io.Copy(io.Discard, io.LimitReader(c, lineMax))
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("the syslog server %s has cut the connection: %w", server, err)
+		return fmt.Errorf("the syslog server %s closed the connection: %w", server, err)
 	}
 	return nil
 }

@@ -25,18 +25,18 @@ func subject(l Letter) string {
 	case len(l.Heads) > 0:
 		return "Pollux: heads of the logs at " + l.From + ", " + l.At.UTC().Format(time.DateOnly)
 	case l.Test:
-		return "Pollux: test of an alert"
+		return "Pollux: test alert"
 	case len(l.New) > 0:
 		first = l.New[0]
 		if urgent(l.New) {
 			word = "ACT NOW: "
 		}
 	case len(l.Over) > 0:
-		word, first = "over: ", l.Over[0]
+		word, first = "cleared: ", l.Over[0]
 	case l.OverToo > 0:
-		return fmt.Sprintf("Pollux: over: %d alarms", l.OverToo)
+		return fmt.Sprintf("Pollux: cleared: %d alarms", l.OverToo)
 	case len(l.Still) > 0:
-		word, first, others = "still: ", l.Still[0], len(l.Still)
+		word, first, others = "still open: ", l.Still[0], len(l.Still)
 	}
 	more := ""
 	if others > 1 {
@@ -90,7 +90,7 @@ func compose(r alert.Receiver, l Letter, d detail) string {
 		fmt.Fprintf(&b, "Console: %s/\n", p)
 	}
 	if len(l.New)+len(l.Still) > 0 {
-		b.WriteString("Acknowledge an alarm on its page, and nobody is reminded of it any more.\n")
+		b.WriteString("Acknowledge an alarm on its page to stop reminders.\n")
 	}
 	fmt.Fprintf(&b, "Sent by %s at %s to the receiver %s.\n", l.From, s.Show(l.At), r.Name)
 	return b.String()
@@ -116,10 +116,10 @@ func list(b *strings.Builder, title string, all []alarms.Alarm, l Letter, s aler
 			fmt.Fprintf(b, "  Since:  %s (%s)\n", s.Show(a.Since), span(l.At.Sub(a.Since)))
 		}
 		if a.Remedy != "" {
-			fmt.Fprintf(b, "  To do:  %s\n", plain.Short(a.Remedy, textMax))
+			fmt.Fprintf(b, "  Action: %s\n", plain.Short(a.Remedy, textMax))
 		}
 		if a.Acknowledged != nil {
-			fmt.Fprintf(b, "  Seen to by %s: %s\n", plain.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), textMax), plain.Short(a.Acknowledged.Note, textMax))
+			fmt.Fprintf(b, "  Acknowledged by %s: %s\n", plain.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), textMax), plain.Short(a.Acknowledged.Note, textMax))
 		}
 		if link := page(a, l); link != "" {
 			fmt.Fprintf(b, "  Page:   %s\n", link)
@@ -141,17 +141,17 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 	if len(l.Over)+l.OverToo == 0 {
 		return
 	}
-	b.WriteString("OVER\n\n")
+	b.WriteString("CLEARED\n\n")
 	shown := min(len(l.Over), d.full+d.brief)
 	for _, a := range l.Over[:shown] {
 		since := ""
 		if !a.Since.IsZero() {
 			since = ", since " + s.Show(a.Since)
 		}
-		fmt.Fprintf(b, "+ It is over: %s%s\n", plain.Short(a.Text, textMax), since)
+		fmt.Fprintf(b, "+ Cleared: %s%s\n", plain.Short(a.Text, textMax), since)
 	}
 	if more := len(l.Over) - shown + l.OverToo; more > 0 {
-		fmt.Fprintf(b, "+ %d more of which you were told are over.\n", more)
+		fmt.Fprintf(b, "+ %d more reported alarms have cleared.\n", more)
 	}
 	b.WriteString("\n")
 }

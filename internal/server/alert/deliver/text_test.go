@@ -20,7 +20,7 @@ func TestALetterBeginsWithHowItIs(t *testing.T) {
 	a.Acknowledged = &alarms.Acknowledgement{By: "user:ada", At: at}
 	l := Letter{Message: policy.Message{New: []alarms.Alarm{a}}, At: at, From: "w", Now: "Guest ris would not survive the loss of host b."}
 	text := body(alert.Receiver{}, l, 0)
-	if !strings.HasPrefix(text, "Now: Guest ris would not survive the loss of host b.\n") || !strings.Contains(text, "(a minute ago)") || !strings.Contains(text, "Seen to by ada") {
+	if !strings.HasPrefix(text, "Now: Guest ris would not survive the loss of host b.\n") || !strings.Contains(text, "(a minute ago)") || !strings.Contains(text, "Acknowledged by ada") {
 		t.Error(text)
 	}
 	if text := body(alert.Receiver{Settings: alert.Settings{Guests: []string{"ehr"}}}, l, 0); strings.Contains(text, "ris") {
@@ -38,9 +38,9 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{x509.CertificateInvalidError{Cert: &x509.Certificate{}, Reason: x509.Expired}, "renewed"},
 		{x509.UnknownAuthorityError{Cert: &x509.Certificate{}}, "--ca"}, // also of one that has signed itself
 		{x509.HostnameError{Certificate: &x509.Certificate{}, Host: "mail"}, "subjectAltName"},
-		{x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{"mail.example"}}, Host: "mail"}, "as its certificate does"},
+		{x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{"mail.example"}}, Host: "mail"}, "name that is in its certificate"},
 		{errors.New("remote error: tls: certificate required"), "--certificate"},
-		{context.DeadlineExceeded, "does not answer"},
+		{context.DeadlineExceeded, "is not responding"},
 		{errors.New("refused: word"), "refused: (hidden)"},
 	} {
 		if err := explain(c.err, r); !strings.Contains(err.Error(), c.says) || !errors.Is(err, c.err) && !errors.As(err, new(x509.CertificateInvalidError)) {

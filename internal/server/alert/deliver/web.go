@@ -171,7 +171,7 @@ func CheckTemplate(r alert.Receiver) error {
 	l := Letter{At: time.Unix(0, 0), Test: true}
 	l.New, l.Over, l.Still = []alarms.Alarm{a}, []alarms.Alarm{a}, []alarms.Alarm{a}
 	if _, _, err := payload(r, l); err != nil {
-		return fmt.Errorf("the template can't be filled in: %w", err)
+		return fmt.Errorf("the template can't be rendered: %w", err)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ type bounded struct {
 
 func (b *bounded) Write(p []byte) (int, error) {
 	if b.left -= len(p); b.left < 0 {
-		return 0, fmt.Errorf("more than %d bytes come out", filledMax)
+		return 0, fmt.Errorf("the output exceeds %d bytes", filledMax)
 	}
 	return b.Buffer.Write(p)
 }
@@ -233,7 +233,7 @@ func ask(ctx context.Context, r alert.Receiver, method string, b []byte, headers
 			if errors.As(err, &inner) {
 				err = inner.Err // the outer one repeats the URL
 			}
-			return fmt.Errorf("ask %s: %w", u.Host, err)
+			return fmt.Errorf("request to %s: %w", u.Host, err)
 		}
 		said, _ := io.ReadAll(io.LimitReader(a.Body, answerMax))
 		a.Body.Close()
@@ -241,7 +241,7 @@ func ask(ctx context.Context, r alert.Receiver, method string, b []byte, headers
 			continue
 		}
 		if r.Kind == alert.Collector && a.StatusCode == http.StatusOK && strings.HasPrefix(a.Header.Get("Content-Type"), "text/html") {
-			return fmt.Errorf("%s answers with a web page, as a proxy does that wants a login: give the base URL of the FHIR server", u.Host)
+			return fmt.Errorf("%s returned a web page, possibly a proxy's login page: specify the base URL of the FHIR server", u.Host)
 		}
 		return judge(u.Host, a, said)
 	}
@@ -279,7 +279,7 @@ func judge(host string, a *http.Response, said []byte) error {
 	case a.StatusCode < 300:
 		// Slack's API and Rocket.Chat say so in the answer that they have not taken it.
 		if json.Unmarshal(said, &verdict) == nil && (verdict.OK != nil && !*verdict.OK || verdict.Success != nil && !*verdict.Success) {
-			return fmt.Errorf("%s has not taken it: %s", host, words)
+			return fmt.Errorf("%s rejected it: %s", host, words)
 		}
 		return nil
 	case a.StatusCode < 400:
@@ -287,9 +287,9 @@ func judge(host string, a *http.Response, said []byte) error {
 		if at, err := a.Location(); err == nil {
 			to = "to " + at.Scheme + "://" + at.Host
 		}
-		return fmt.Errorf("%s answers %s and sends us %s, where nobody has said that we may go: give the URL that is meant", host, a.Status, plain.Text(to))
+		return fmt.Errorf("%s returned %s with a redirect %s, which is not followed: specify the final URL", host, a.Status, plain.Text(to))
 	}
-	return fmt.Errorf("%s answers %s: %s", host, a.Status, words)
+	return fmt.Errorf("%s returned %s: %s", host, a.Status, words)
 }
 
 // ascii is a text for a header.

@@ -68,7 +68,7 @@ func TestWebhooksThatFail(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	for path, want := range map[string]string{"/secret-moved": "nobody has said that we may go", "/secret": "404 Not Found: no such channel"} {
+	for path, want := range map[string]string{"/secret-moved": "which is not followed", "/secret": "404 Not Found: no such channel"} {
 		r := alert.Receiver{Settings: alert.Settings{Kind: alert.Heartbeat}, Secrets: alert.Secrets{URL: s.URL + path}}
 		if err := Send(t.Context(), r, Letter{}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", path, err)

@@ -89,7 +89,7 @@ func (d *Desk) lagOf(p Progress) *Lag {
 	if p.Since.IsZero() || time.Since(p.Since) < d.Patience {
 		return nil
 	}
-	return &Lag{d.Member, p.Since.UTC(), plain.Short(cmp.Or(p.Error, "it takes them too slowly"), 1000)}
+	return &Lag{d.Member, p.Since.UTC(), plain.Short(cmp.Or(p.Error, "it accepts them too slowly"), 1000)}
 }
 
 func (d *Desk) shareLags(ctx context.Context, wanted map[string]*Lag) {
@@ -148,7 +148,7 @@ func (d *Desk) lagAlarm(collector string) []alarms.Alarm {
 	slices.Sort(members)
 	return []alarms.Alarm{alarms.New(alarms.Alarm{
 		Code: alarms.CollectorLags, Subject: collector, Since: lags[0].Since, Detail: lags[0].Member + ": " + lags[0].Error,
-		Text:   fmt.Sprintf("the collector %s lacks events of %s, which are kept until it takes them", collector, strings.Join(members, ", ")),
-		Remedy: fmt.Sprintf("`pollux alert test %s` on %s says what is wrong", plain.Shell(collector), lags[0].Member),
+		Text:   fmt.Sprintf("the collector %s is missing events of %s, which are kept until it accepts them", collector, strings.Join(members, ", ")),
+		Remedy: fmt.Sprintf("`pollux alert test %s` on %s shows the cause", plain.Shell(collector), lags[0].Member),
 	})}
 }

@@ -180,7 +180,7 @@ func (c *courier) head(ctx context.Context) (uint64, error) {
 		}
 	}
 	if head < c.at.Through || hash != "" && c.at.Hash != "" && hash != c.at.Hash {
-		c.desk.Log.Warn("the event log is another one than a collector has got, and is sent from its beginning", zap.String("receiver", c.name))
+		c.desk.Log.Warn("the event log was replaced, and is sent to a collector from its beginning", zap.String("receiver", c.name))
 		c.move(place{For: c.at.For, Began: time.Now()})
 	}
 	return head, nil
@@ -227,6 +227,6 @@ func (c *courier) move(to place) {
 		err = durable.WriteFile(c.path(), b, 0o600)
 	}
 	if err != nil {
-		c.desk.Log.Warn("keep how far a collector has got", zap.String("receiver", c.name), zap.Error(err))
+		c.desk.Log.Warn("save a collector's position", zap.String("receiver", c.name), zap.Error(err))
 	}
 }

@@ -113,7 +113,7 @@ func (p *post) alarmed(want bool) {
 	p.t.Helper()
 	for _, d := range []*Desk{p.a, p.desk("w")} {
 		all := d.Alarms()
-		if len(all) > 0 != want || want && (all[0].Code != alarms.CollectorLags || !strings.Contains(all[0].Text, "lacks events of a,") || !strings.Contains(all[0].Detail, "refused")) {
+		if len(all) > 0 != want || want && (all[0].Code != alarms.CollectorLags || !strings.Contains(all[0].Text, "is missing events of a,") || !strings.Contains(all[0].Detail, "refused")) {
 			p.t.Fatalf("the alarms of %s: %+v", d.Member, all)
 		}
 	}

@@ -45,7 +45,7 @@ func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Ala
 		}
 		all, err := look(ctx)
 		if err != nil {
-			d.Log.Debug("look at the alarms", zap.Error(err))
+			d.Log.Debug("inspect the alarms", zap.Error(err))
 			continue
 		}
 		now := time.Now()
@@ -270,7 +270,7 @@ func (c *clerk) done(l deliver.Letter, next policy.Record, err error, again bool
 	}
 	if err != nil {
 		detail["error"] = err.Error()
-		d.Log.Warn("an alert does not arrive", zap.String("receiver", c.receiver.Name), zap.Error(err))
+		d.Log.Warn("an alert can't be delivered", zap.String("receiver", c.receiver.Name), zap.Error(err))
 	}
 	c.changed = true
 	switch {
@@ -319,7 +319,7 @@ func (c *clerk) share(ctx context.Context, now time.Time, doc board.Document, un
 		defer c.mu.Unlock()
 		c.sharing = false
 		if err != nil {
-			c.desk.Log.Info("share what a receiver was told", zap.String("receiver", c.receiver.Name), zap.Error(err))
+			c.desk.Log.Info("share a receiver's delivery state", zap.String("receiver", c.receiver.Name), zap.Error(err))
 		}
 	})
 }

@@ -417,7 +417,7 @@ func TestAReceiverThatIsTooLong(t *testing.T) {
 		t.Error("it was ordered")
 		return nil
 	}
-	if err := d.Add(t.Context(), r, false, "op"); err == nil || !strings.Contains(err.Error(), "must be shorter") {
+	if err := d.Add(t.Context(), r, false, "op"); err == nil || !strings.Contains(err.Error(), "shorten its") {
 		t.Error(err)
 	}
 }

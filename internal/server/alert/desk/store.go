@@ -153,12 +153,12 @@ func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
 	there := d.Board.Document(receiverKind, r.Name).Version != 0
 	switch {
 	case len(body) > board.BodyMax:
-		return fmt.Errorf("%w: the settings of this receiver have %d bytes together, and %d are possible; its certificates, its template or its list of guests must be shorter",
+		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
 			refusal.ErrRefused, len(body), board.BodyMax)
 	case there && !replace:
-		return fmt.Errorf("%w: there is a receiver %q already; --replace puts this one in its place", refusal.ErrRefused, r.Name)
+		return fmt.Errorf("%w: receiver %q already exists; --replace replaces it", refusal.ErrRefused, r.Name)
 	case !there && len(d.Board.Documents(receiverKind)) >= receiversMax:
-		return fmt.Errorf("%w: there are %d receivers already, which is the most that a cluster has", refusal.ErrRefused, receiversMax)
+		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", refusal.ErrRefused, receiversMax)
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func (d *Desk) Remove(ctx context.Context, name, operator string) error {
 	}
 	if record := d.Board.Document(recordKind, name); record.Version != 0 {
 		if err := d.Board.Post(ctx, record, nil, operator); err != nil {
-			d.Log.Info("the record of a removed receiver stays, and means nothing", zap.String("receiver", name), zap.Error(err))
+			d.Log.Info("the record of a removed receiver remains, without effect", zap.String("receiver", name), zap.Error(err))
 		}
 	}
 	return nil
@@ -221,8 +221,8 @@ func (d *Desk) Alarms() (all []alarms.Alarm) {
 			continue
 		}
 		lost := alarms.Alarm{
-			Code: alarms.ReceiverLost, Subject: e.Name, Text: "alerts do not reach the receiver " + e.Name,
-			Remedy: fmt.Sprintf("`pollux alert test %s` says what is wrong", plain.Shell(e.Name)),
+			Code: alarms.ReceiverLost, Subject: e.Name, Text: "alerts can't be delivered to the receiver " + e.Name,
+			Remedy: fmt.Sprintf("`pollux alert test %s` shows the cause", plain.Shell(e.Name)),
 		}
 		since, why := e.Record.Failing()
 		if since == 0 {
@@ -232,8 +232,8 @@ func (d *Desk) Alarms() (all []alarms.Alarm) {
 					since, why = l.Since, e.To[i]+": "+l.Text
 				}
 			}
-			lost.Subject, lost.Text = e.Name+", in part", fmt.Sprintf("alerts do not reach %d of the %d addresses of the receiver %s", len(e.Record.Unreached()), len(e.To), e.Name)
-			lost.Remedy = "`pollux alert list` says which, and why"
+			lost.Subject, lost.Text = e.Name+", in part", fmt.Sprintf("alerts can't be delivered to %d of the %d addresses of the receiver %s", len(e.Record.Unreached()), len(e.To), e.Name)
+			lost.Remedy = "`pollux alert list` shows which, and why"
 		}
 		if since == 0 {
 			continue
