@@ -14,7 +14,7 @@ import (
 )
 
 func (p *program) alarmCommand() *cobra.Command {
-	return commandGroup("alarm", "See what somebody should do something about, and say who does", "",
+	return commandGroup("alarm", "List and acknowledge alarms", "",
 		p.alarmListCommand(), p.alarmAcknowledgeCommand())
 }
 
@@ -22,7 +22,7 @@ func (p *program) alarmListCommand() *cobra.Command {
 	var byCause bool
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the alarms, causes first",
+		Short: "List active alarms, root causes first",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			if byCause {
@@ -32,7 +32,7 @@ func (p *program) alarmListCommand() *cobra.Command {
 			all, err := p.client().Alarms(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				if len(all) == 0 {
-					fmt.Fprintln(w, "There is no alarm.")
+					fmt.Fprintln(w, "No active alarms.")
 				}
 				for i := range all {
 					describeAlarm(w, &all[i], time.Now())
@@ -40,13 +40,13 @@ func (p *program) alarmListCommand() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&byCause, "by-cause", false, "one alarm for each cause, with the guests that suffer from it")
+	cmd.Flags().BoolVar(&byCause, "by-cause", false, "show one alarm per cause, with the affected guests")
 	return p.withOutput(cmd)
 }
 
 func describeCauses(w io.Writer, all []console.AlarmGroup, now time.Time) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "There is no alarm.")
+		fmt.Fprintln(w, "No active alarms.")
 	}
 	for _, g := range all {
 		g.ID = dash(g.ID)
@@ -55,7 +55,7 @@ func describeCauses(w io.Writer, all []console.AlarmGroup, now time.Time) {
 			if len(e.Guests) > 1 {
 				e.Text += ": " + strings.Join(e.Guests, ", ")
 			}
-			fmt.Fprintln(w, "  from it:", e.Text)
+			fmt.Fprintln(w, "  affects:", e.Text)
 		}
 	}
 }
@@ -65,9 +65,9 @@ func (p *program) alarmAcknowledgeCommand() *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "acknowledge ID",
-		Short: "Say that you see to an alarm",
-		Long: `Say that you see to an alarm, so that others need not and nobody is reminded. The first characters of its identity are enough. The
-acknowledgement ends with the alarm; if the cause comes back, that is a new one.`,
+		Short: "Acknowledge an alarm",
+		Long: `Acknowledging an alarm shows that you are handling it and silences its reminders. A unique prefix of the ID is
+sufficient. The acknowledgement lasts until the alarm clears; if the cause recurs, a new alarm is raised.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeAlarms,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
@@ -88,9 +88,9 @@ acknowledgement ends with the alarm; if the cause comes back, that is a new one.
 			return p.respond(cmd, a, err, func(w io.Writer) { describeAlarm(w, a, time.Now()) })
 		}),
 	}
-	cmd.Flags().StringVar(&q.Note, "note", "", "what you do about it, for the others")
-	cmd.Flags().BoolVar(&undo, "undo", false, "take the acknowledgement back")
-	cmd.Flags().BoolVar(&q.DryRun, "dry-run", false, "find the alarm, and do nothing")
+	cmd.Flags().StringVar(&q.Note, "note", "", "comment for other operators")
+	cmd.Flags().BoolVar(&undo, "undo", false, "withdraw the acknowledgement")
+	cmd.Flags().BoolVar(&q.DryRun, "dry-run", false, "look up the alarm without acknowledging it")
 	return p.withOutput(cmd)
 }
 
@@ -104,11 +104,11 @@ func alarmOf(all []console.Alarm, begin string) (string, error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", fmt.Errorf("there is no alarm %q: its cause may be gone. `pollux alarm list` has all", begin)
+		return "", fmt.Errorf("alarm %q not found: it may have cleared. See `pollux alarm list`", begin)
 	case 1:
 		return found[0], nil
 	}
-	return "", usagef("%q is the begin of %s: give more of it", begin, strings.Join(found, " and "))
+	return "", usagef("%q is ambiguous, it matches %s: use a longer prefix", begin, strings.Join(found, " and "))
 }
 
 func describeAlarm(w io.Writer, a *console.Alarm, now time.Time) {
@@ -125,7 +125,7 @@ func describeAlarm(w io.Writer, a *console.Alarm, now time.Time) {
 		fmt.Fprintln(w, "  to do:", a.Remedy)
 	}
 	if a.Because != "" {
-		fmt.Fprintln(w, "  follows from", a.Because)
+		fmt.Fprintln(w, "  caused by", a.Because)
 	}
 	if k := a.Acknowledged; k != nil {
 		fmt.Fprintf(w, "  acknowledged by %s, %s ago", dash(k.By), age(now.Sub(k.At)))

@@ -18,10 +18,10 @@ import (
 )
 
 func (p *program) alertCommand() *cobra.Command {
-	return commandGroup("alert", "Have people and other systems told of alarms", `Have people and other systems told of alarms: by mail, by a webhook, by syslog or by SNMP. A heartbeat tells a monitoring
-system again and again that Pollux watches, so that its silence is noticed. A collector gets the event logs of all members.
+	return commandGroup("alert", "Manage alert receivers", `Alert receivers get notifications of alarms by email, webhook, syslog or SNMP. A heartbeat lets a monitoring system
+detect that Pollux itself is down. A collector receives the event logs of all members.
 
-One member sends. If it is lost or can't reach the receiver, another one does.`,
+One member sends the alerts. If it fails or cannot reach a receiver, another member sends them.`,
 		p.alertAddCommand(), p.alertListCommand(), p.alertTestCommand(), p.alertRemoveCommand())
 }
 
@@ -37,7 +37,7 @@ type alertOptions struct {
 }
 
 func (p *program) alertAddCommand() *cobra.Command {
-	return commandGroup("add", "Add a receiver of alerts", "",
+	return commandGroup("add", "Add an alert receiver", "",
 		p.alertEmailCommand(), p.alertWebhookCommand(), p.alertSyslogCommand(), p.alertSNMPCommand(), p.alertHeartbeatCommand(), p.alertCollectorCommand())
 }
 
@@ -66,38 +66,38 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 			if at != "" {
 				at = " (" + at + ")"
 			}
-			gets := "is told of alarms"
+			gets := "receives alerts"
 			if kind == alert.Collector {
-				gets = "gets the events of all members"
+				gets = "receives the events of all members"
 			}
 			if o.r.DryRun {
-				fmt.Fprintf(w, "would be done: %s %s %s%s\n", added.Kind, added.Name, gets, at)
+				fmt.Fprintf(w, "dry run: %s %s %s%s\n", added.Kind, added.Name, gets, at)
 				return
 			}
-			fmt.Fprintf(w, "%s %s %s from now on%s; `pollux alert test %s` shows whether that arrives\n", added.Kind, added.Name, gets, at, plain.Shell(added.Name))
+			fmt.Fprintf(w, "%s %s now %s%s; check delivery with `pollux alert test %s`\n", added.Kind, added.Name, gets, at, plain.Shell(added.Name))
 			warnOfReaders(w, added)
 		})
 	}
 	f := cmd.Flags()
 	if (&alert.Settings{Kind: kind}).TakesAlarms() {
-		f.StringSliceVar(&o.severities, "severity", nil, "only alarms of this severity: act or careful (both)")
-		f.StringSliceVar(&o.r.Guests, "guest", nil, "of the alarms about guests only those about this one; may be repeated")
-		f.StringVar(&o.after, "after", "", "only what nobody has acknowledged for so long, like 15m")
-		f.StringVar(&o.remind, "remind", "", "how often to remind of what nobody has acknowledged, or never (1h for people, never for programs)")
-		f.StringArrayVar(&o.r.Hours, "hours", nil, `only at these times, like "mon-fri 08:00-18:00"; may be repeated`)
-		f.StringVar(&o.r.Zone, "zone", "", "time zone of --hours and of the times in messages, like Europe/Berlin (this machine's)")
+		f.StringSliceVar(&o.severities, "severity", nil, "send only alarms of this severity: act or careful (default: both)")
+		f.StringSliceVar(&o.r.Guests, "guest", nil, "limit guest alarms to this guest; repeatable")
+		f.StringVar(&o.after, "after", "", "send only alarms that stay unacknowledged this long, e.g. 15m")
+		f.StringVar(&o.remind, "remind", "", "reminder interval for unacknowledged alarms, or never (default: 1h for people, never for programs)")
+		f.StringArrayVar(&o.r.Hours, "hours", nil, `send only during these hours, e.g. "mon-fri 08:00-18:00"; repeatable`)
+		f.StringVar(&o.r.Zone, "zone", "", "time zone for --hours and for times in messages, e.g. Europe/Berlin (default: local)")
 		must(cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{string(alarms.Act), string(alarms.Careful)}, cobra.ShellCompDirectiveNoFileComp)))
 	}
 	if kind == alert.Email || kind == alert.Syslog {
-		f.BoolVar(&o.r.Heads, "heads", false, "each member also sends the heads of the sealed logs, once a day")
+		f.BoolVar(&o.r.Heads, "heads", false, "also send the heads of the sealed logs from each member daily")
 	}
 	if kind != alert.SNMP {
-		f.StringVar(&o.ca, "ca", "", "file with the certificates, in PEM, that may have signed the receiver's (those that the sending member trusts)")
-		f.StringVar(&o.certificate, "certificate", "", "file with a certificate, in PEM, for a receiver that wants to know who comes; needs --key-file")
-		f.StringVar(&o.key, "key-file", "", "file with the key of --certificate, in PEM")
+		f.StringVar(&o.ca, "ca", "", "PEM file with CA certificates for verifying the receiver (default: the sending member's trust store)")
+		f.StringVar(&o.certificate, "certificate", "", "PEM file with a client certificate; requires --key-file")
+		f.StringVar(&o.key, "key-file", "", "PEM file with the private key for --certificate")
 	}
-	f.BoolVar(&o.r.Replace, "replace", false, "take the place of the receiver that has this name")
-	f.BoolVar(&o.r.KeepSecrets, "keep-secrets", false, "with --replace: passwords and URLs that are not given stay as they are")
+	f.BoolVar(&o.r.Replace, "replace", false, "replace the existing receiver of this name")
+	f.BoolVar(&o.r.KeepSecrets, "keep-secrets", false, "with --replace: keep passwords and URLs that are not specified")
 	dryRunFlag(f, &o.r.DryRun)
 	return p.withOutput(cmd)
 }
@@ -107,20 +107,20 @@ func hoursOf(r *console.Receiver) string {
 	if len(r.Hours) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s, time of %s", strings.Join(r.Hours, " and "), cmp.Or(r.Zone, "UTC"))
+	return fmt.Sprintf("%s, time zone %s", strings.Join(r.Hours, " and "), cmp.Or(r.Zone, "UTC"))
 }
 
 // warnOfReaders says of a receiver that others can read what it is told.
 func warnOfReaders(w io.Writer, r *console.Receiver) {
 	if u, err := url.Parse(r.Site); err == nil && u.Scheme == "http" && !alert.IsOwn(u.Hostname()) {
-		fmt.Fprintf(w, "whoever is on the way can read what goes to %s, the URL too: https:// protects it\n", r.Name)
+		fmt.Fprintf(w, "traffic to %s is not encrypted, including the URL: use https://\n", r.Name)
 	}
 }
 
 // read reads the files and the times.
 func (o *alertOptions) read(cmd *cobra.Command) error {
 	if o.r.KeepSecrets && !o.r.Replace {
-		return usagef("--keep-secrets belongs to --replace")
+		return usagef("--keep-secrets requires --replace")
 	}
 	for _, s := range o.severities {
 		o.r.Severities = append(o.r.Severities, alarms.Severity(s))
@@ -136,7 +136,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		default:
 			d, err := parseTime(t.text, 7)
 			if err != nil || d < time.Second {
-				return usagef("--%s %q: give a time like 15m or 2h", t.flag, t.text)
+				return usagef("--%s %q: expected a duration such as 15m or 2h", t.flag, t.text)
 			}
 			*t.to = int(d.Seconds())
 		}
@@ -145,7 +145,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		switch zone := alert.LocalZone(); zone {
 		case "":
 			if len(o.r.Hours) > 0 {
-				return usagef("--hours needs --zone, like Europe/Berlin: this machine's time zone has no name")
+				return usagef("--hours requires --zone, e.g. Europe/Berlin: the local time zone has no name")
 			}
 		case "UTC": // as it is usual
 		default:
@@ -174,7 +174,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 			return usagef("the secret is empty")
 		}
 	} else if o.secretIsNeeded && !o.r.KeepSecrets {
-		return usagef("--password-file is needed: a file with the password, or - for standard input")
+		return usagef("--password-file is required: a file with the password, or - for standard input")
 	}
 	return nil
 }
@@ -183,31 +183,29 @@ func (p *program) alertEmailCommand() *cobra.Command {
 	o := &alertOptions{}
 	cmd := &cobra.Command{
 		Use:   "email NAME --to ADDRESS --server HOST",
-		Short: "Tell people by mail",
-		Long: `Tell people by mail. Each address gets a mail of its own, with everything that has happened since the last one.
+		Short: "Send alerts by email",
+		Long: `Each address gets a separate email that lists all changes since the previous one.
 
-  pollux alert add email night --to night@hospital.example --server mail.hospital.example --user pollux --password-file -
-
-Microsoft 365 and others take no passwords. With --token-url the server gets a token in place of one (OAuth 2.0, client credentials).`,
+For SMTP servers that do not accept passwords, such as Microsoft 365, use --token-url (OAuth 2.0 client credentials).`,
 	}
 	var clientSecret string
 	f := cmd.Flags()
-	f.StringSliceVar(&o.r.To, "to", nil, "mail address; may be repeated")
-	f.StringVar(&o.r.From, "from", "", "the sender's address (--user if it is an address, or else the first of --to)")
-	f.StringVar(&o.r.Server, "server", "", "mail server, HOST or HOST:PORT (port 587, with --security tls 465, with none 25)")
-	f.StringVar(&o.r.Security, "security", "", "starttls, tls or none (starttls)")
-	f.StringVar(&o.r.User, "user", "", "user of the mail server; needs --password-file or --token-url")
+	f.StringSliceVar(&o.r.To, "to", nil, "recipient address; repeatable")
+	f.StringVar(&o.r.From, "from", "", "sender address (default: --user if it is an address, otherwise the first --to)")
+	f.StringVar(&o.r.Server, "server", "", "SMTP server, HOST or HOST:PORT (default port: 587; 465 with --security tls; 25 with none)")
+	f.StringVar(&o.r.Security, "security", "", "encryption: starttls, tls or none (default: starttls)")
+	f.StringVar(&o.r.User, "user", "", "SMTP user name; requires --password-file or --token-url")
 	f.StringVar(&o.secret, "password-file", "", "file with the user's password, - for standard input")
-	f.StringVar(&o.r.TokenURL, "token-url", "", "where to get a token that the mail server takes in place of a password")
-	f.StringVar(&o.r.ClientID, "client-id", "", "with --token-url: the application's ID there")
-	f.StringVar(&clientSecret, "client-secret-file", "", "with --token-url: file with the application's secret, - for standard input")
-	f.StringVar(&o.r.Scope, "scope", "", "with --token-url: the rights to ask for (for Microsoft 365 those that are needed)")
+	f.StringVar(&o.r.TokenURL, "token-url", "", "OAuth 2.0 token endpoint, used instead of a password")
+	f.StringVar(&o.r.ClientID, "client-id", "", "with --token-url: client ID of the application")
+	f.StringVar(&clientSecret, "client-secret-file", "", "with --token-url: file with the client secret, - for standard input")
+	f.StringVar(&o.r.Scope, "scope", "", "with --token-url: scope to request (automatic for Microsoft 365)")
 	return p.adds(alert.Email, o, cmd, func(cmd *cobra.Command) error {
 		o.secretIsNeeded = o.r.User != "" && o.r.TokenURL == ""
 		if clientSecret == "" {
 			return nil
 		}
-		text, err := readValue(cmd, clientSecret, "the application's secret")
+		text, err := readValue(cmd, clientSecret, "the client secret")
 		o.r.ClientSecret = strings.TrimSpace(text)
 		return err
 	})
@@ -215,7 +213,7 @@ Microsoft 365 and others take no passwords. With --token-url the server gets a t
 
 // urlFlag reads a URL from a file too: it may be a secret, and a command line is none.
 func urlFlag(cmd *cobra.Command, address, file *string) {
-	cmd.Flags().StringVar(address, "url", "", "where to send; if the URL itself is a secret, use --url-file")
+	cmd.Flags().StringVar(address, "url", "", "destination URL; use --url-file if the URL is secret")
 	cmd.Flags().StringVar(file, "url-file", "", "file with the URL, - for standard input")
 }
 
@@ -224,13 +222,13 @@ func readURL(cmd *cobra.Command, o *alertOptions, file string) error {
 		return nil
 	}
 	if (o.r.URL == "") == (file == "") {
-		return usagef("give --url or --url-file")
+		return usagef("specify either --url or --url-file")
 	}
 	if file == "" {
 		return nil
 	}
 	if file == "-" && o.secret == "-" {
-		return usagef("standard input is the URL or the secret, not both")
+		return usagef("standard input can supply the URL or the secret, not both")
 	}
 	text, err := readValue(cmd, file, "the URL")
 	o.r.URL = strings.TrimSpace(text)
@@ -242,22 +240,21 @@ func (p *program) alertWebhookCommand() *cobra.Command {
 	var file, template string
 	cmd := &cobra.Command{
 		Use:   "webhook NAME --url URL",
-		Short: "Tell a program or a chat",
-		Long: `Tell a program or a chat, by a POST request to a URL. --format json is for programs: each alarm at once. All others are
-for people, who get few messages. slack is also understood by Mattermost, Rocket.Chat and Google Chat, text by ntfy.
-
-  pollux alert add webhook chat --format slack --url-file /root/chat.url`,
+		Short: "Send alerts to a webhook or chat",
+		Long: `Alerts are sent as HTTP POST requests. The json format is for programs and sends each alarm immediately. The other
+formats are for people and batch alarms. The slack format also works with Mattermost, Rocket.Chat and Google Chat, and
+text works with ntfy.`,
 	}
 	urlFlag(cmd, &o.r.URL, &file)
 	f := cmd.Flags()
-	f.StringVar(&o.r.Format, "format", "", "json, slack, teams, discord or text (json)")
-	f.StringVar(&template, "template", "", "file with a template of what is sent, in place of --format")
-	f.StringVar(&o.secret, "secret-file", "", "file with the header Authorization, or with a bearer token; - for standard input")
+	f.StringVar(&o.r.Format, "format", "", "message format: json, slack, teams, discord or text (default: json)")
+	f.StringVar(&template, "template", "", "file with a template for the request body, instead of --format")
+	f.StringVar(&o.secret, "secret-file", "", "file with the Authorization header or a bearer token, - for standard input")
 	must(cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(alert.Formats[:len(alert.Formats)-1], cobra.ShellCompDirectiveNoFileComp)))
 	return p.adds(alert.Webhook, o, cmd, func(cmd *cobra.Command) error {
 		if template != "" {
 			if o.r.Format != "" {
-				return usagef("give --format or --template")
+				return usagef("specify either --format or --template")
 			}
 			text, err := readValue(cmd, template, "the template")
 			if err != nil {
@@ -273,13 +270,11 @@ func (p *program) alertSyslogCommand() *cobra.Command {
 	o := &alertOptions{}
 	cmd := &cobra.Command{
 		Use:   "syslog NAME --server HOST",
-		Short: "Write alarms to a syslog server",
-		Long: `Write alarms to a syslog server, a line for each when it begins and when it is over (RFC 5424).
-
-  pollux alert add syslog siem --server log.hospital.example --ca /etc/ssl/hospital-ca.pem`,
+		Short: "Send alerts to a syslog server",
+		Long:  `One RFC 5424 message is sent when an alarm is raised and one when it clears.`,
 	}
-	cmd.Flags().StringVar(&o.r.Server, "server", "", "syslog server, HOST or HOST:PORT (port 6514, without TLS 514)")
-	cmd.Flags().StringVar(&o.r.Security, "security", "", "tls, tcp or udp (tls); with udp nobody notices what gets lost")
+	cmd.Flags().StringVar(&o.r.Server, "server", "", "syslog server, HOST or HOST:PORT (default port: 6514; 514 without TLS)")
+	cmd.Flags().StringVar(&o.r.Security, "security", "", "transport: tls, tcp or udp; udp cannot detect lost messages (default: tls)")
 	return p.adds(alert.Syslog, o, cmd, nil)
 }
 
@@ -288,20 +283,18 @@ func (p *program) alertSNMPCommand() *cobra.Command {
 	var privacy string
 	cmd := &cobra.Command{
 		Use:   "snmp NAME --server HOST --user USER --password-file FILE",
-		Short: "Notify an SNMP manager",
-		Long: `Notify an SNMP manager (version 3), once for each alarm when it begins and when it is over. The notifications are
-described by contrib/snmp/POLLUX-MIB.txt. They are informs, which the manager confirms. Some managers take only traps: --unconfirmed.
-
-  pollux alert add snmp nms --server nms.hospital.example --user pollux --password-file auth --privacy-file priv`,
+		Short: "Send alerts to an SNMP manager",
+		Long: `One SNMPv3 notification is sent when an alarm is raised and one when it clears. The MIB is contrib/snmp/POLLUX-MIB.txt.
+Notifications are informs, which the manager acknowledges. Use --unconfirmed if it accepts only traps.`,
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.r.Server, "server", "", "SNMP manager, HOST or HOST:PORT (port 162)")
+	f.StringVar(&o.r.Server, "server", "", "SNMP manager, HOST or HOST:PORT (default port: 162)")
 	f.StringVar(&o.r.User, "user", "", "SNMPv3 user")
 	f.StringVar(&o.secret, "password-file", "", "file with the user's authentication passphrase, - for standard input")
-	f.StringVar(&privacy, "privacy-file", "", "file with the user's privacy passphrase (the authentication passphrase)")
-	f.StringVar(&o.r.Authentication, "authentication", "", "sha, sha256 or sha512 (sha256)")
-	f.StringVar(&o.r.Encryption, "encryption", "", "aes or none (aes)")
-	f.BoolVar(&o.r.Unconfirmed, "unconfirmed", false, "send traps: nobody notices what gets lost")
+	f.StringVar(&privacy, "privacy-file", "", "file with the user's privacy passphrase (default: the authentication passphrase)")
+	f.StringVar(&o.r.Authentication, "authentication", "", "authentication protocol: sha, sha256 or sha512 (default: sha256)")
+	f.StringVar(&o.r.Encryption, "encryption", "", "privacy protocol: aes or none (default: aes)")
+	f.BoolVar(&o.r.Unconfirmed, "unconfirmed", false, "send traps instead of informs; lost traps are not detected")
 	return p.adds(alert.SNMP, o, cmd, func(*cobra.Command) error {
 		if privacy == "" {
 			return nil
@@ -317,19 +310,17 @@ func (p *program) alertHeartbeatCommand() *cobra.Command {
 	var file, every string
 	cmd := &cobra.Command{
 		Use:   "heartbeat NAME --url URL",
-		Short: "Tell a monitoring system that Pollux watches",
-		Long: `Tell a monitoring system again and again that Pollux watches, by a GET request to a URL. The system raises an alarm of its own
-when none comes any more: all members are off then, or none reaches the network.
-
-  pollux alert add heartbeat watchdog --url-file /root/heartbeat.url --every 5m`,
+		Short: "Send heartbeats to a monitoring system",
+		Long: `Pollux sends periodic HTTP GET requests to the URL. Configure the monitoring system to raise an alarm when they stop,
+which means that all members are down or disconnected from the network.`,
 	}
 	urlFlag(cmd, &o.r.URL, &file)
-	cmd.Flags().StringVar(&every, "every", "", "how often (1m)")
+	cmd.Flags().StringVar(&every, "every", "", "interval between heartbeats (default: 1m)")
 	return p.adds(alert.Heartbeat, o, cmd, func(cmd *cobra.Command) error {
 		if every != "" {
 			d, err := parseTime(every, 1)
 			if err != nil || d < time.Second {
-				return usagef("--every %q: give a time like 5m", every)
+				return usagef("--every %q: expected a duration such as 5m", every)
 			}
 			o.r.EverySeconds = int(d.Seconds())
 		}
@@ -340,7 +331,7 @@ when none comes any more: all members are off then, or none reaches the network.
 func (p *program) alertListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the receivers of alerts, and whether they are reached",
+		Short: "List alert receivers and their delivery status",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Receivers(ctx)
@@ -352,7 +343,7 @@ func (p *program) alertListCommand() *cobra.Command {
 
 func listReceivers(w io.Writer, all []console.Receiver) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "nobody is told of alarms: `pollux help alert add` shows how to change that")
+		fmt.Fprintln(w, "no alert receivers are configured: see `pollux help alert add`")
 		return
 	}
 	rows := [][]string{{"NAME", "KIND", "TO", "OPEN", "LAST", "BY", "STATE"}}
@@ -365,15 +356,15 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 			last, state = r.Last.Local().Format(time.DateTime), "reached"
 		}
 		if len(r.Failures) > 0 {
-			state = "reached, with trouble"
+			state = "reached, with errors"
 		}
 		if !r.FailingSince.IsZero() {
-			state = "not reached since " + r.FailingSince.Local().Format(time.DateTime)
+			state = "unreachable since " + r.FailingSince.Local().Format(time.DateTime)
 		}
 		rows = append(rows, []string{r.Name, string(r.Kind), plain.Short(to, 50), fmt.Sprint(r.Open), last, r.By, state})
 	}
 	table(w, rows)
-	rows = [][]string{{"NAME", "MEMBER", "TRIED", "WHAT WENT WRONG"}}
+	rows = [][]string{{"NAME", "MEMBER", "LAST ATTEMPT", "ERROR"}}
 	for _, r := range all {
 		for _, f := range r.Failures {
 			rows = append(rows, []string{r.Name, f.Member, f.At.Local().Format(time.DateTime), f.Error})
@@ -385,13 +376,13 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 	}
 	for _, r := range all {
 		if r.EngineID != "" {
-			fmt.Fprintf(w, "\n%s has to know this cluster's engine ID: %s\n", r.Name, r.EngineID)
+			fmt.Fprintf(w, "\n%s must be configured with this cluster's engine ID: %s\n", r.Name, r.EngineID)
 		}
 		if r.Waiting > 0 {
-			fmt.Fprintf(w, "\n%s lacks %d events of this member\n", r.Name, r.Waiting)
+			fmt.Fprintf(w, "\n%s has yet to receive %d events from this member\n", r.Name, r.Waiting)
 		}
 		if at := hoursOf(&r); at != "" {
-			fmt.Fprintf(w, "\n%s is told only at these times: %s\n", r.Name, at)
+			fmt.Fprintf(w, "\n%s is notified only during these hours: %s\n", r.Name, at)
 		}
 		warnOfReaders(w, &r)
 	}
@@ -403,25 +394,25 @@ const alertTestTime = 90 * time.Second
 func (p *program) alertTestCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test RECEIVER",
-		Short: "Send a test to a receiver, and tell what went wrong",
-		Long: `Send a test to a receiver, from the member that is asked, and tell what went wrong. Any member may have to send alerts one day:
-run it on each of them.`,
+		Short: "Send a test message to an alert receiver",
+		Long: `The member you are connected to sends the message and reports any error. Run the test on every member, because any of
+them may have to send alerts.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), alertTestTime)
 			defer cancel()
 			t, err := p.client().TestReceiver(ctx, args[0], console.TestReceiverRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
-				return p.wouldDo(cmd, t, err, "send a test to "+args[0])
+				return p.wouldDo(cmd, t, err, "send a test message to "+args[0])
 			}
 			err = p.write(cmd.OutOrStdout(), t, func(w io.Writer) {
 				switch {
 				case t.Arrived && t.Error == "":
-					fmt.Fprintf(w, "%s has reached %s: look whether the test is there\n", t.Member, t.Name)
+					fmt.Fprintf(w, "%s reached %s: check that the test message arrived\n", t.Member, t.Name)
 				case t.Arrived:
-					fmt.Fprintf(w, "%s has not reached all of %s: %s\n", t.Member, t.Name, t.Error)
+					fmt.Fprintf(w, "%s did not reach all recipients of %s: %s\n", t.Member, t.Name, t.Error)
 				default:
-					fmt.Fprintf(w, "%s does not reach %s: %s\n", t.Member, t.Name, t.Error)
+					fmt.Fprintf(w, "%s cannot reach %s: %s\n", t.Member, t.Name, t.Error)
 				}
 			})
 			if err == nil && t.Error != "" {
@@ -436,12 +427,12 @@ run it on each of them.`,
 func (p *program) alertRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove RECEIVER",
-		Short: "Have a receiver told of nothing any more",
+		Short: "Remove an alert receiver",
 		Args:  cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			r, err := p.client().RemoveReceiver(ctx, args[0], console.RemoveReceiverRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, r, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%s%s %s is told of nothing any more\n", map[bool]string{true: "would be done: "}[isDryRun(cmd)], r.Kind, r.Name)
+				fmt.Fprintf(w, "%s%s %s removed\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], r.Kind, r.Name)
 			})
 		}),
 	}

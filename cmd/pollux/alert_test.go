@@ -63,7 +63,7 @@ func TestHoursHaveAZone(t *testing.T) {
 		{"Europe/Berlin", nil, 0, "Europe/Berlin", "time of Europe/Berlin"},
 		{"Europe/Berlin", []string{"--zone", "Asia/Tokyo"}, 0, "Asia/Tokyo", "time of Asia/Tokyo"},
 		{"", nil, 0, "", "time of UTC"},
-		{"CET-1CEST", nil, exitUsage, "", "--hours needs --zone"},
+		{"CET-1CEST", nil, exitUsage, "", "--hours requires --zone"},
 	} {
 		t.Setenv("TZ", c.tz)
 		asked = console.AddReceiverRequest{}
@@ -71,7 +71,7 @@ func TestHoursHaveAZone(t *testing.T) {
 			t.Errorf("%q %q: exit code %d, zone %q: %s", c.tz, c.more, code, asked.Zone, out)
 		}
 	}
-	if _, out := run("list"); !strings.Contains(out, "old is told only at these times: daily 22:00-06:00, time of UTC") {
+	if _, out := run("list"); !strings.Contains(out, "old is notified only during these hours: daily 22:00-06:00, time zone UTC") {
 		t.Error(out)
 	}
 }

@@ -19,15 +19,15 @@ import (
 )
 
 func (p *program) backupCommand() *cobra.Command {
-	plan := commandGroup("plan", "Have a guest backed up at set times", "")
+	plan := commandGroup("plan", "Manage scheduled backups", "")
 	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(),
-		p.backupOrderCommand("remove NAME", "End the plan of a guest; its backups stay", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
-			return fmt.Sprintf("guest %s has no plan any more; its backups stay in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
+		p.backupOrderCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
+			return fmt.Sprintf("guest %s: backup plan removed; its backups remain in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
 		}))
-	return commandGroup("backup", "Plan backups, see the last ones, stop one", `Plan backups, see the last ones, stop one. "pollux guest backup" makes a single one.`,
+	return commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
 		plan, p.backupListCommand(),
-		p.backupOrderCommand("stop NAME", "Stop the backup of a guest that is under way", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
-			return fmt.Sprintf("guest %s: %s stops the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
+		p.backupOrderCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
+			return fmt.Sprintf("guest %s: %s is stopping the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
 		}))
 }
 
@@ -36,20 +36,21 @@ func (p *program) backupPlanSetCommand() *cobra.Command {
 	var overdue time.Duration
 	cmd := &cobra.Command{
 		Use:   "set NAME --to DIRECTORY --when SCHEDULE",
-		Short: "Say when a guest is backed up, where to, and how many backups are kept",
-		Long: `Give a guest a plan for backups, in place of the one that it has. One of its hosts makes each backup, also if the other one is
-lost. A backup that fails is tried again, and one that was missed is made up for. An alarm tells if they keep failing or are overdue.
+		Short: "Create or change a backup plan: schedule, target and retention",
+		Long: `Creates the guest's backup plan or replaces the existing one. One of the guest's hosts runs each backup, even if the
+other is down. Failed backups are retried and missed backups are caught up. An alarm is raised if backups keep failing
+or are overdue.
 
-DIRECTORY must exist on both hosts, unless --host names one. It gets a folder for each series of backups. The first backup of a
-series has the whole disks, and each further one what has changed. An old series is deleted when the newer ones have --keep backups.`,
+DIRECTORY must exist on both hosts unless --host is set. Each backup chain gets a subdirectory, with one full backup
+followed by incremental backups. An old chain is deleted once the newer chains contain --keep backups.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.Directory == "" || r.When == "" {
-				return usagef("give --to DIRECTORY, and --when like %s", schedule.Forms)
+				return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
 			}
 			if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
-				return usagef("--keep and --full-every are 1 or more, and --overdue-after is 1s or more")
+				return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
 			}
 			var err error
 			if r.Zone, err = zoneOr(r.Zone); err != nil {
@@ -62,20 +63,20 @@ series has the whole disks, and each further one what has changed. An old series
 			b, err := p.client().SetBackupPlan(cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintf(w, "guest %s is backed up to %s %s; the next time is %s\n", plain.Text(args[0]), plain.Text(r.Directory), plain.Text(planText(&r.BackupPlan)), minuteText(b.Next))
+				fmt.Fprintf(w, "guest %s is backed up to %s %s; next backup: %s\n", plain.Text(args[0]), plain.Text(r.Directory), plain.Text(planText(&r.BackupPlan)), minuteText(b.Next))
 			})
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Directory, "to", "", "the directory, best on a file server that both hosts have mounted")
-	f.StringVar(&r.When, "when", "", "like "+schedule.Forms)
-	f.StringVar(&r.Zone, "zone", "", "the time zone of --when, like Europe/Berlin (default: this machine's)")
-	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "so many of the newest backups can always be restored")
-	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "so many backups make a series, whose first one has the whole disks")
-	f.BoolVar(&r.NoFreeze, "no-freeze", false, "don't freeze the guest's file systems")
-	f.BoolVar(&r.Check, "check", false, "read each backup back, with those that it builds on")
-	f.StringVar(&r.Host, "host", "", "the only host that makes the backups")
-	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "there is an alarm if a backup is not whole so long after its time")
+	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts")
+	f.StringVar(&r.When, "when", "", "schedule, e.g. "+schedule.Forms)
+	f.StringVar(&r.Zone, "zone", "", "time zone for --when, e.g. Europe/Berlin (default: local)")
+	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "retention: number of recent backups that can always be restored")
+	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "number of backups per chain: one full, the rest incremental")
+	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	f.BoolVar(&r.Check, "check", false, "verify each backup and the backups it depends on")
+	f.StringVar(&r.Host, "host", "", "run backups on this host only")
+	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "raise an alarm if a backup is not complete this long after its scheduled time")
 	dryRunFlag(f, &r.DryRun)
 	return p.withOutput(cmd)
 }
@@ -116,12 +117,13 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 		defer cancel()
 		return awaitPlanned(ctx, c, name, before)
 	}
-	cmd := p.backupOrderCommand("run NAME", "Have the plan of a guest make a backup now, and wait for it", run, func(name string, b *console.Backups) string {
+	cmd := p.backupOrderCommand("run NAME", "Run a guest's backup plan immediately", run, func(name string, b *console.Backups) string {
 		if b.Last == nil {
 			return fmt.Sprintf("guest %s: backed up by its plan", name)
 		}
-		return fmt.Sprintf("guest %s: backed up to %s:%s, as number %d with %s", name, b.Last.Host, b.Last.Directory, b.Last.Number, bytesText(uint64(b.Last.Bytes)))
+		return fmt.Sprintf("guest %s: backed up to %s:%s (backup %d, %s)", name, b.Last.Host, b.Last.Directory, b.Last.Number, bytesText(uint64(b.Last.Bytes)))
 	})
+	cmd.Long = "Waits for the backup, up to --wait. The exit code is 1 after two failed attempts."
 	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the backup")
 	return cmd
 }
@@ -131,7 +133,7 @@ func awaitPlanned(ctx context.Context, c *console.Client, name string, before *c
 	for {
 		select {
 		case <-ctx.Done():
-			return nil, &exitError{exitTimeout, errors.New("the backup is not done yet, and goes on: `pollux backup list` shows it")}
+			return nil, &exitError{exitTimeout, errors.New("the backup is still running: see `pollux backup list`")}
 		case <-time.After(backupEvery):
 		}
 		g, err := c.Guest(ctx, name)
@@ -139,15 +141,15 @@ func awaitPlanned(ctx context.Context, c *console.Client, name string, before *c
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the backup is ordered, and `pollux backup list` shows what becomes of it: %w", err)
+			return nil, fmt.Errorf("the backup was requested; check its result with `pollux backup list`: %w", err)
 		}
 		switch b := cmp.Or(g.Backups, &console.Backups{}); {
 		case b.Last != nil && b.Last.Planned && (before.Last == nil || !b.Last.At.Equal(before.Last.At)):
 			return b, nil
 		case b.Failing() && (before.Failure == nil || b.Failure.InRow > before.Failure.InRow+1):
-			return nil, fmt.Errorf("the backup has failed on %s, and is tried again at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)
+			return nil, fmt.Errorf("backup failed on %s and will be retried at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)
 		case !b.Wanted:
-			return nil, errors.New("the backup was stopped, or its plan removed")
+			return nil, errors.New("the backup was stopped or its plan was removed")
 		}
 	}
 }
@@ -160,7 +162,7 @@ type guestBackups struct {
 
 func (p *program) backupListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
-		Use: "list", Short: "Show each guest's plan, its last good backup, and the one under way", Args: cobra.NoArgs,
+		Use: "list", Short: "List backup plans and the status of their backups", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			guests, err := p.client().Guests(cmd.Context())
 			if err != nil {
@@ -191,7 +193,7 @@ func (b *guestBackups) row() []string {
 	}
 	switch r := b.Running; {
 	case r != nil && r.Checking:
-		now = r.Host + " reads it back"
+		now = "verifying on " + r.Host
 	case r != nil:
 		now = fmt.Sprintf("%s has copied %s of %s", r.Host, bytesText(uint64(r.Bytes)), bytesText(uint64(r.Of)))
 	case b.Failure != nil:
@@ -208,5 +210,5 @@ func zoneOr(given string) (string, error) {
 	if zone := cmp.Or(given, alert.LocalZone()); zone != "" {
 		return zone, nil
 	}
-	return "", usagef("give --zone, like Europe/Berlin: this machine's time zone has no name")
+	return "", usagef("specify --zone, e.g. Europe/Berlin: the local time zone has no name")
 }

@@ -16,16 +16,19 @@ func (p *program) benchCommand() *cobra.Command {
 	o := bench.Options{Version: programVersion()}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure what protection costs on this machine",
-		Long: `Measure the pause of a checkpoint, throughput and latency beside an unprotected guest's, takeovers and
-switchovers, and the bytes on the wire. Every figure is taken beside its own baseline in the same run:
-what counts is the ratio. The result goes to standard output, progress to standard error.
+		Short: "Measure the performance overhead of protection",
+		Long: `The benchmark measures checkpoint pauses, throughput, latency, failover and switchover times, and replication traffic,
+using temporary guests and hosts. Each figure has a baseline from the same run, so compare the ratios. The result goes
+to standard output and progress to standard error.
+
+It requires /dev/kvm; without KVM, run "make bench" in the source tree to use an emulated host. P2b, P8, P11 and P12
+require redis-benchmark, and P11 also the sch_netem kernel module.
 
 `,
 		// Flags are judged with the arguments: what is wrong with them is wrong with the command line.
 		Args: func(cmd *cobra.Command, args []string) error {
 			if output != "table" && output != "json" {
-				return fmt.Errorf("-o %s: table or json", output)
+				return fmt.Errorf("-o %s: expected table or json", output)
 			}
 			if err := o.Check(); err != nil {
 				return err
@@ -57,16 +60,34 @@ what counts is the ratio. The result goes to standard output, progress to standa
 	for _, m := range bench.Metrics() {
 		cmd.Long += fmt.Sprintf("  %-11s %s\n", m[0], m[1])
 	}
+	cmd.Long += `
+Targets, as a ratio to the baseline or as an absolute limit:
+
+  P1   1.3 times copying as many pages and pausing the guest
+  P2   0.98 (a), 0.85 (b) and 0.9 (c) of the unprotected guest
+  P3   0.5 ms; 2 ms at the 99th percentile
+  P4   30 ms for kill, 20 ms for memory, otherwise 150 ms
+  P4h  2 ms
+  P4s  10 ms
+  P5   0.04
+  P6   0.5 of a plain memory transfer, 0.8 of solo throughput, and a gap of 10 ms
+  P7   1 % of a core and 10 kB/s
+  P8   96 MiB on the primary, 80 MiB on the replica
+  P9   1.2 times the smallest guest; 0.5 for P9/pages
+  P10  0.8 of the unprotected guest
+  P11  0.85 of the throughput that remains if each reply takes one more round trip
+  P12  0.9 of the undisturbed protected guest
+  P13  0.1 ms more than unprotected; 1.05 times checkpoint mode with a connection per request`
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Only, "only", nil, "measure only these, for example P1,P4")
-	f.StringVarP(&output, "output", "o", "table", "how the result is written: table or json")
-	f.StringVar(&o.Stock.Kernel, "kernel", "", "kernel of the stock guests of P6, which are left out without it")
-	f.StringVar(&o.Stock.Initrd, "initrd", "", "its initial RAM disk: the guest has to take the address that its kernel's command line names (address=), and to answer each line on TCP port 7 with a line")
-	f.StringVar(&o.Stock.Cmdline, "cmdline", "console=ttyS0 quiet panic=-1", "its kernel's command line")
+	f.StringSliceVar(&o.Only, "only", nil, "run only these measurements, e.g. P1,P4")
+	f.StringVarP(&output, "output", "o", "table", "output format: table or json")
+	f.StringVar(&o.Stock.Kernel, "kernel", "", "kernel for the stock guests of P6, which are skipped without it")
+	f.StringVar(&o.Stock.Initrd, "initrd", "", "initrd for --kernel; the guest must use the IP address from its kernel command line (address=) and reply to each line on TCP port 7 with a line")
+	f.StringVar(&o.Stock.Cmdline, "cmdline", "console=ttyS0 quiet panic=-1", "command line for --kernel")
 	f.BoolVar(&strict, "strict", false, "fail if a target is missed")
-	f.StringVar(&plots, "plots", "", "draw charts of the result into this directory, as SVG")
-	f.StringVar(&saved, "report", "", "measure nothing, and show this file, which -o json has written")
-	f.StringVar(&o.Profile, "profile", "", "put into this directory where the time goes, for P2, P3, P4s, P6/load, P7 and P11 (needs root)")
+	f.StringVar(&plots, "plots", "", "write SVG charts of the result to this directory")
+	f.StringVar(&saved, "report", "", "show a result saved with -o json instead of measuring")
+	f.StringVar(&o.Profile, "profile", "", "write profiles of P2, P3, P4s, P6/load, P7 and P11 to this directory (requires root)")
 	f.BoolVar(&o.Quick, "quick", false, "take fewer samples")
 	for _, measuring := range []string{"only", "profile", "quick"} {
 		cmd.MarkFlagsMutuallyExclusive("report", measuring)

@@ -14,25 +14,23 @@ func (p *program) guestCDROMCommand() *cobra.Command {
 	var o order
 	var eject bool
 	var r console.SetCDROMRequest
-	cmd := p.mutation("cdrom", "Change the medium in a guest's drive", `Put the image of a CD or DVD into a guest's drive, instead of the one that is there, or take it out with --eject. The guest may run
-meanwhile, and should have unmounted the one before. Every host of the guest needs the same image at that path. A guest that was made without
---cdrom gets its drive by this command while it is stopped. On the bus sata, which a Windows guest gets, there are two drives.
+	cmd := p.mutation("cdrom", "Insert or eject an ISO image", `Changes the media in a guest's CD-ROM drive. The guest may be running, but should unmount the old image first. The same
+image must exist at the same path on all hosts of the guest.
 
-  pollux guest cdrom ehr /srv/debian-12-netinst.iso
-  pollux guest cdrom ehr --eject
-  pollux guest cdrom pacs /srv/virtio-win.iso --drive 1`, &o, false,
+If the guest was created without --cdrom, stop it and run this command to add the drive. The sata bus, the default for
+Windows guests, has two drives.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			medium := cmd.Flags().Arg(1)
 			if eject == (medium != "") {
-				return nil, usagef("give either FILE or --eject")
+				return nil, usagef("specify either FILE or --eject")
 			}
 			r.Medium, r.Operator, r.DryRun = medium, operator(), o.dryRun
 			return p.client().SetCDROM(ctx, name, r)
 		})
 	cmd.Use, cmd.Args = "cdrom NAME {FILE | --eject}", cobra.RangeArgs(1, 2)
-	cmd.Flags().BoolVar(&eject, "eject", false, "leave the drive empty")
-	cmd.Flags().IntVar(&r.Drive, "drive", 0, "which drive: 0, or 1 on the bus sata")
-	cmd.Flags().Var((*driveBus)(&r.Bus), "bus", "give a guest that is stopped drives of this kind: virtio or sata")
+	cmd.Flags().BoolVar(&eject, "eject", false, "eject the ISO image")
+	cmd.Flags().IntVar(&r.Drive, "drive", 0, "drive number: 0, or 1 on the sata bus")
+	cmd.Flags().Var((*driveBus)(&r.Bus), "bus", "set the CD-ROM bus of a stopped guest: virtio or sata")
 	return cmd
 }
 
@@ -61,9 +59,9 @@ func (c *cdromOption) Set(v string) error {
 	return pact.CheckMedium(v)
 }
 
-var errTooManyDrives = errors.New("a guest has at most two CD drives")
+var errTooManyDrives = errors.New("a guest can have at most two CD-ROM drives")
 
-const driveBusHelp = "what the drive of --cdrom is to the guest: virtio (a read-only disk), or sata (two CD drives that need no driver), which --os windows and a second --cdrom choose"
+const driveBusHelp = "CD-ROM bus: virtio (a read-only disk) or sata (two drives, no driver required); --os windows or a second --cdrom selects sata"
 
 // driveBus is pact.CDROM.Bus as an option.
 type driveBus pact.Bus
@@ -74,7 +72,7 @@ func (b *driveBus) String() string { return string(*b) }
 
 func (b *driveBus) Set(v string) error {
 	if v == "" || pact.Bus(v).CheckDrives() != nil {
-		return errors.New("give virtio or sata")
+		return errors.New("expected virtio or sata")
 	}
 	*b = driveBus(v)
 	return nil
@@ -89,7 +87,7 @@ func (b *diskBus) String() string { return string(*b) }
 
 func (b *diskBus) Set(v string) error {
 	if v == "" || pact.Bus(v).CheckDisk() != nil {
-		return errors.New("give virtio or nvme")
+		return errors.New("expected virtio or nvme")
 	}
 	*b = diskBus(v)
 	return nil

@@ -20,7 +20,7 @@ func TestDriveOptions(t *testing.T) {
 		"--cdrom-bus virtio --cdrom /a --os windows": pact.CDROM{Drive: true, Medium: "/a", Bus: "virtio"},
 		"--cdrom none --cdrom /b":                    pact.CDROM{Drive: true, Bus: "sata", Second: pact.Disc{Medium: "/b"}},
 		"--cdrom /a --cdrom /b --cdrom /c":           "at most two",
-		"--cdrom /a --cdrom-bus nvme":                "give virtio or sata",
+		"--cdrom /a --cdrom-bus nvme":                "expected virtio or sata",
 	} {
 		var s guestSettings
 		var spec pact.Spec

@@ -14,10 +14,10 @@ import (
 )
 
 func (p *program) certCommand() *cobra.Command {
-	cmd := commandGroup("cert", "Look at the cluster's certificates, renew this machine's, confirm a copy of the authority's key", "")
+	cmd := commandGroup("cert", "Manage the cluster's TLS certificates", "")
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "Tell until when certificates are good",
+		Short: "List certificates and their expiry dates",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			c, err := p.client().Certificates(ctx)
@@ -37,16 +37,15 @@ func (p *program) certCommand() *cobra.Command {
 func (p *program) certConfirmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "confirm FILE",
-		Short: "Confirm that there is a copy of the certificate authority's key",
-		Long: `Confirm that there is a copy of the certificate authority's key (pki/ca.key in state_dir of the host that founded the
-cluster): read it from FILE, or from standard input (-), and see whether it belongs to the cluster. The key is not sent anywhere. An
-alarm asks for a copy until one is confirmed.
+		Short: "Confirm that the CA key has been backed up",
+		Long: `Reads a copy of the CA key from FILE, or from standard input (-), and checks that it belongs to this cluster. The key is
+not transmitted. The original is pki/ca.key in the state_dir of the host that created the cluster. An alarm stays active
+until a copy is confirmed.
 
-Without the key no machine can join, and no certificate be renewed. Whoever has it can make members: keep the copy where only you
-come, and not on a machine of the cluster.
+Without the key, no member can join and no certificate can be renewed. Anyone who has it can add members, so store the
+copy outside the cluster, where only you have access.
 
-  scp root@a:/var/lib/pollux/pki/ca.key /media/safe/
-  pollux cert confirm /media/safe/ca.key`,
+Exit code 9 means that FILE is the original key or belongs to another cluster.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := readInput(cmd, args[0], "the copy")
@@ -67,9 +66,9 @@ come, and not on a machine of the cluster.
 			defer cancel()
 			c, err := p.client().ConfirmCopy(ctx, console.ConfirmCopyRequest{Proof: proof, Path: path, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, c, err, func(w io.Writer) {
-				fmt.Fprintf(w, "this is a whole copy of the key of certificate authority %s\n", c.CAFingerprint)
+				fmt.Fprintf(w, "this is a valid copy of the key of CA %s\n", c.CAFingerprint)
 				if isDryRun(cmd) {
-					fmt.Fprintln(w, "would be done: the cluster is told that there is one")
+					fmt.Fprintln(w, "dry run: record that the CA key is backed up")
 				}
 			})
 		},
@@ -81,24 +80,25 @@ func (p *program) certRenewCommand() *cobra.Command {
 	var revokeOld, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Give this machine a new key and certificate",
-		Long: `Give this machine a new key and certificate, without a restart. Daemons do that by themselves when a third of a
-certificate's time is left. The host with the CA's key has to be there. Connections that are open go on with the old
-one, which stays good until the machine is removed. With --revoke-old it is taken back at once, for a key that somebody
-else may have: connections end and are made anew, and guests are without protection meanwhile.`,
+		Short: "Renew this member's key and certificate",
+		Long: `No restart is required, but the host with the CA key must be reachable. Daemons renew automatically when a third of a
+certificate's lifetime remains.
+
+Open connections keep using the old certificate, which stays valid until the member is removed. If the key may be
+compromised, use --revoke-old. Connections are then closed and reopened, and guests are unprotected in the meantime.`,
 		Args: cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			m, err := p.client().RenewCertificate(ctx, console.RenewRequest{RevokeOld: revokeOld, Operator: operator(), DryRun: dryRun})
 			return p.respond(cmd, m, err, func(w io.Writer) {
 				if dryRun {
-					fmt.Fprintf(w, "would be done: the certificate %s of %s is renewed\n", m.Serial, m.Name)
+					fmt.Fprintf(w, "dry run: renew certificate %s of %s\n", m.Serial, m.Name)
 					return
 				}
-				fmt.Fprintf(w, "the certificate of %s is renewed; the new one, %s, is good until %s\n", m.Name, m.Serial, m.NotAfter.Format(time.DateOnly))
+				fmt.Fprintf(w, "certificate of %s renewed; the new certificate %s is valid until %s\n", m.Name, m.Serial, m.NotAfter.Format(time.DateOnly))
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&revokeOld, "revoke-old", false, "take the old certificate back at once")
+	cmd.Flags().BoolVar(&revokeOld, "revoke-old", false, "revoke the old certificate immediately")
 	dryRunFlag(cmd.Flags(), &dryRun)
 	return p.withOutput(cmd)
 }

@@ -31,14 +31,14 @@ func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 	if !canAsk(cmd) {
 		return console.Errorf(console.CodeNeedsConfirmation, "%s; confirm with --yes", danger)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s.\nType %s (%s) to go on: ", plain.Text(danger), what, plain.Text(word))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s.\nType %s (%s) to continue: ", plain.Text(danger), what, plain.Text(word))
 	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 	noticeOf(cmd.ErrOrStderr()).answered()
 	if err != nil && err != io.EOF {
 		return fmt.Errorf("read the confirmation: %w", err)
 	}
 	if strings.TrimSpace(line) != word {
-		return console.Errorf(console.CodeNeedsConfirmation, "not confirmed; nothing was done")
+		return console.Errorf(console.CodeNeedsConfirmation, "not confirmed; nothing was changed")
 	}
 	return nil
 }

@@ -15,17 +15,19 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-const cpuHelp = "what the guest's CPUs are: pair (what all its hosts have), host (all that the first one has), x86-64-v2, x86-64-v3 or x86-64-v4"
+const cpuHelp = "CPU model: pair (features common to the guest's hosts), host (all features of its first host), x86-64-v2, x86-64-v3 or x86-64-v4"
 
 func (p *program) guestCPUCommand() *cobra.Command {
 	var o order
 	var r console.SetCPURequest
 	var windows osOption
-	cmd := p.mutation("cpu", "Choose a stopped guest's CPU anew", `Choose a stopped guest's CPU anew, from what its hosts have by now. A guest keeps the CPU that was
-computed when it was created, through all starts and on all its hosts; this is the only way to another
-one: after a host was replaced, or its kernel or microcode gave it other features.
+	cmd := p.mutation("cpu", "Change the CPU model of a stopped guest", `A guest keeps the CPU model computed at its creation, across restarts and hosts. This command recomputes it from the
+current hosts, for example after a host replacement or a kernel or microcode update. The guest OS sees this as a
+hardware change.
 
-An operating system may mind another CPU as it would on another machine.`, &o, false,
+The x86-64 levels are those of the psABI, plus the features that operating systems require, AES, and speculative
+execution mitigations, where all hosts have them. Exit code 9 means that the guest is not stopped, or that a host lacks
+a feature of the model; the error names both host and feature.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if _, err := cpu.ParsePolicy(r.Policy); err != nil {
 				return nil, usagef("--cpu: %w", err)
@@ -36,13 +38,13 @@ An operating system may mind another CPU as it would on another machine.`, &o, f
 			r.DryRun, r.Operator = o.dryRun, operator()
 			return p.client().SetCPU(ctx, name, r)
 		})
-	cmd.Flags().StringVar(&r.Policy, "cpu", "", cpuHelp+"; without it the guest's own, computed again")
-	cmd.Flags().Var(&windows, "os", osHelp+"; without it as so far")
+	cmd.Flags().StringVar(&r.Policy, "cpu", "", cpuHelp+" (default: recompute the current model)")
+	cmd.Flags().Var(&windows, "os", osHelp+" (default: unchanged)")
 	cmd.Flags().Lookup("os").DefValue = ""
 	return cmd
 }
 
-const osHelp = "what runs in the guest: windows, which gets Hyper-V's clock and timers; linux; or other"
+const osHelp = "guest OS type: windows (enables the Hyper-V clock and timers), linux or other"
 
 // osOption says whether a guest runs Windows.
 type osOption bool
@@ -59,7 +61,7 @@ func (o *osOption) String() string {
 func (o *osOption) Set(v string) error {
 	v = strings.ToLower(v)
 	if v != "windows" && v != "linux" && v != "other" {
-		return errors.New("give windows, linux or other")
+		return errors.New("expected windows, linux or other")
 	}
 	*o = v == "windows"
 	return nil
@@ -69,9 +71,9 @@ func (o *osOption) Set(v string) error {
 func (p *program) cpuCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cpu",
-		Short: "Tell what CPUs the hosts can give to guests",
-		Long: `Tell what CPU each host can give to guests, as it has registered it, and which features not all of
-them have. A guest of --cpu pair is shown what is common to its hosts. With -o json, all features.`,
+		Short: "Show the CPU features that hosts offer to guests",
+		Long: `Lists the CPU that each host has registered and the features that some hosts lack. A guest with --cpu pair gets the
+features common to its hosts. Use -o json to list all features.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := p.status(cmd.Context())
@@ -107,7 +109,7 @@ func cpuTable(w io.Writer, hosts map[string]*console.CPU) {
 		}
 		tsc := fmt.Sprint(c.TSCKHz)
 		if c.TSCScaling {
-			tsc += ", scales"
+			tsc += ", scalable"
 		}
 		rows = append(rows, []string{name, c.Vendor, fmt.Sprintf("%#x/%#x/%d", c.Family, c.Model, c.Stepping), c.Level, c.XCR0, fmt.Sprint(c.PhysBits), tsc, c.Kernel, c.Brand})
 		if first {
@@ -124,7 +126,7 @@ func cpuTable(w io.Writer, hosts map[string]*console.CPU) {
 	if first {
 		return
 	}
-	fmt.Fprintf(w, "\n%d features are common to all\n", len(common))
+	fmt.Fprintf(w, "\n%d features are common to all hosts\n", len(common))
 	for _, name := range names {
 		if c := hosts[name]; c.Problem == "" {
 			lacks := slices.DeleteFunc(slices.Clone(all), func(f string) bool { return slices.Contains(c.Features, f) })
@@ -132,7 +134,7 @@ func cpuTable(w io.Writer, hosts map[string]*console.CPU) {
 				fmt.Fprintf(w, "%s lacks %s\n", name, strings.Join(lacks, " "))
 			}
 			if !c.HyperV {
-				fmt.Fprintf(w, "%s does not offer Hyper-V's interface, for guests of --os windows\n", name)
+				fmt.Fprintf(w, "%s does not offer the Hyper-V interface that --os windows requires\n", name)
 			}
 		}
 	}
@@ -146,7 +148,7 @@ func describeCPU(c *console.CPU) string {
 	line := fmt.Sprintf("CPU %s: %s (%s, family %#x, model %#x, stepping %d), %s, %d features, %d kHz",
 		c.Policy, c.Brand, c.Vendor, c.Family, c.Model, c.Stepping, c.Level, len(c.Features), c.TSCKHz)
 	if c.HyperV {
-		line += ", Hyper-V's interface"
+		line += ", Hyper-V interface"
 	}
 	return line
 }

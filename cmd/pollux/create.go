@@ -24,13 +24,46 @@ func (p *program) guestCreateCommand() *cobra.Command {
 	settings := guestSettings{spec: pact.Spec{OnPanic: pact.PanicRestart}}
 	var rule ruleOptions
 	var start, pool bool
-	cmd := p.mutation("create", "Create a guest", `Create a guest. Its kernel and initrd are files on every host that may run it, or "builtin:ledger",
-the small Redis server that comes with Pollux. With --firmware uefi the guest boots from its own disk, by the boot
-loader there; each host needs Debian's package ovmf, or firmware.code and firmware.vars in its configuration. Disks are made on first use, or lie in the host's state
-directory as guests/NAME/disk0.raw and so on.
+	cmd := p.mutation("create", "Create a guest", `Defines a new virtual machine. With --firmware uefi it boots from its own disk; each host needs the ovmf package, or
+firmware.code and firmware.vars in its configuration. With --kernel, the kernel and initrd must exist on all hosts of
+the guest. "builtin:ledger" is a small Redis server included with Pollux. Disks are guests/NAME/disk0.raw and so on in
+each host's state directory, and are created on first use if missing.
 
-  pollux guest create ledger --hosts a,b --kernel builtin:ledger --memory 64M \
-      --disk size=256M --net bridge=lan --cmdline "ip=10.77.0.10/24" --start`, &o, false,
+The command fails if none of the guest's hosts has the bridge or enough memory, including swap. It warns if only some
+hosts can run the guest, if the guest needs more CPUs than a host has or more memory or disk space than is free, or if a
+file is missing. With --start, the starting host must be able to run the guest.
+
+Options of --disk, separated by commas:
+
+  [size=]SIZE           disk size, e.g. 40G
+  bus=nvme              attach as NVMe instead of virtio
+  readonly              read-only disk, which is not replicated
+  serial=TEXT           1 to 20 printable ASCII characters, shown in /dev/disk/by-id as virtio-TEXT or nvme-Pollux_TEXT
+                        (default: pollux-0 and so on)
+  logical-block=BYTES   sector size: 512 (default) or 4096
+  physical-block=BYTES  a power of two up to 65536 (default: 4096)
+  queues=N              request queues, up to 16 (default: one per vCPU, up to 4)
+
+Options of --net, separated by commas:
+
+  [bridge=]NAME   bridge or network to connect to
+  mac=MAC         MAC address (default: generated)
+  queues=N        queue pairs, up to 16 (default: one per vCPU, up to 4)
+  mtu=N           1280 to 65521, at most the bridge's MTU on every host (default: 1500)
+  uso             UDP segmentation offload; requires Linux 6.2 on all hosts
+  switch-control  allow spanning tree (BPDU), LACP, Cisco trunking, loop test and pause frames. Otherwise they are dropped
+                  and raise an alarm, because BPDU guard would disable the host's switch port, and after a failover the
+                  other host's. LLDP, CDP and 802.1X always pass
+
+Device features depend only on these options, so they are identical on both hosts. A host that cannot provide them
+reports this before it becomes the replica.
+
+Names for --smbios:
+
+  system   manufacturer, product, version, serial, sku, family
+  BIOS     bios-vendor, bios-version, bios-date
+  board    board-manufacturer, board-product, board-version, board-serial, board-asset
+  chassis  chassis-manufacturer, chassis-version, chassis-serial, chassis-asset, chassis-sku`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			var err error
 			spec := settings.spec
@@ -41,7 +74,7 @@ directory as guests/NAME/disk0.raw and so on.
 				return nil, usagef("--memory %s: %w", settings.memory, err)
 			}
 			if spec.Kernel == "" && spec.Firmware == "" {
-				return nil, usagef("--kernel is needed: a file on the hosts, or builtin:ledger; or --firmware uefi")
+				return nil, usagef("--kernel is required (a file on the hosts, or builtin:ledger) unless --firmware uefi is set")
 			}
 			for _, d := range disks {
 				disk, err := parseDisk(d)
@@ -72,18 +105,18 @@ directory as guests/NAME/disk0.raw and so on.
 		})
 	cmd.ValidArgsFunction = cobra.NoFileCompletions // its name is none that there is
 	f := cmd.Flags()
-	f.StringSliceVar(&hosts, "hosts", nil, "hosts that may hold a copy, the first one starts it (left out: both of a pair, else the pool's)")
-	f.BoolVar(&pool, "pool", false, "have the cluster choose its hosts, also where it has only two so far")
+	f.StringSliceVar(&hosts, "hosts", nil, "hosts (nodes) for the guest and its replica; it starts on the first (default: both hosts of a pair, otherwise the pool)")
+	f.BoolVar(&pool, "pool", false, "let the cluster choose the hosts, even if it has only two")
 	rule.flags(f)
 	f.StringVar(&settings.spec.Kernel, "kernel", "", "kernel image: an ELF with a PVH note, a bzImage, or builtin:ledger")
 	f.StringVar(&settings.spec.Initrd, "initrd", "", "initial RAM disk")
 	f.StringVar(&settings.spec.Cmdline, "cmdline", "", "kernel command line")
-	f.StringVar(&settings.spec.Firmware, "firmware", "", "boot from the guest's own disk instead: uefi")
+	f.StringVar(&settings.spec.Firmware, "firmware", "", "boot from the guest's disk instead of --kernel: uefi (there is no legacy BIOS)")
 	settings.flags(f)
-	f.StringArrayVar(&disks, "disk", nil, "a disk: [size=]SIZE[,bus=nvme][,readonly][,serial=TEXT][,queues=N][,logical-block=BYTES][,physical-block=BYTES]; may be repeated")
-	f.StringArrayVar(&nets, "net", nil, "a network card: [bridge=]NAME[,mac=MAC][,queues=N][,mtu=N][,uso][,switch-control]; may be repeated")
+	f.StringArrayVar(&disks, "disk", nil, "add a disk: SIZE[,OPTION...]; repeatable")
+	f.StringArrayVar(&nets, "net", nil, "add a NIC on a network bridge: BRIDGE[,OPTION...]; repeatable")
 	identityFlags(f, &settings.spec.Identity)
-	f.BoolVar(&start, "start", false, "start it at once")
+	f.BoolVar(&start, "start", false, "start the guest immediately")
 	return cmd
 }
 
@@ -96,7 +129,7 @@ func (c *clockOption) String() string { return cmp.Or(string(*c), pact.ClockUTC)
 
 func (c *clockOption) Set(v string) error {
 	if err := pact.CheckClock(v); err != nil {
-		return errors.New("give utc or localtime")
+		return errors.New("expected utc or localtime")
 	}
 	*c = clockOption(v)
 	return nil
@@ -127,10 +160,10 @@ func hostNames(ctx context.Context, c *console.Client) ([]string, error) {
 
 func checkPair(hosts []string) error {
 	if len(hosts) == 1 {
-		return usagef("%s is the cluster's only host, and nobody could take the guest over: let another one join first, or give --hosts %s", plain.Text(hosts[0]), plain.Shell(hosts[0]))
+		return usagef("%s is the cluster's only host, so the guest could not fail over: add another host first, or specify --hosts %s", plain.Text(hosts[0]), plain.Shell(hosts[0]))
 	}
 	if len(hosts) != 2 {
-		return usagef("the cluster has %d hosts: name those for this guest with --hosts", len(hosts))
+		return usagef("the cluster has %d hosts: select this guest's hosts with --hosts", len(hosts))
 	}
 	return nil
 }
@@ -141,13 +174,13 @@ func parseBytes(s string) (uint64, error) {
 	shift, ok := map[string]uint{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}[strings.ToUpper(strings.TrimSuffix(strings.TrimRight(s[len(digits):], "Bb"), "i"))]
 	n, err := strconv.ParseUint(digits, 10, 64)
 	if strings.HasPrefix(s, "+") {
-		return 0, errors.New("give a size like 256M or 1G: the whole one, not what is added")
+		return 0, errors.New("expected a size such as 256M or 1G: the total size, not an increment")
 	}
 	if part, err := strconv.ParseFloat(digits, 64); err == nil && strings.Contains(digits, ".") && shift >= 20 && part > 0 && part < 1<<20 {
-		return 0, fmt.Errorf("give a size like 256M or 1G, in whole numbers: did you mean %.0f%c?", part*1024, "KMG"[shift/10-2])
+		return 0, fmt.Errorf("expected a size such as 256M or 1G, in whole numbers: did you mean %.0f%c?", part*1024, "KMG"[shift/10-2])
 	}
 	if err != nil || !ok || n > math.MaxUint64>>shift {
-		return 0, errors.New("give a size like 256M or 1G")
+		return 0, errors.New("expected a size such as 256M or 1G")
 	}
 	return n << shift, nil
 }
@@ -156,7 +189,7 @@ func parseBytes(s string) (uint64, error) {
 func parseMemory(s string) (uint64, error) {
 	n, err := parseBytes(s)
 	if err == nil && n > 0 && n < pact.LeastMemoryBytes {
-		err = fmt.Errorf("%d bytes are no memory for a machine, did you mean %sM?", n, strings.TrimRight(s, "KMGTkmgtiBb"))
+		err = fmt.Errorf("%d bytes is too little memory: did you mean %sM?", n, strings.TrimRight(s, "KMGTkmgtiBb"))
 	}
 	return n, err
 }
@@ -171,10 +204,10 @@ func options(s string, known ...string) (map[string]string, error) {
 			ok = ok || k == key
 		}
 		if !ok {
-			return nil, fmt.Errorf("%q is unknown; known are %s", key, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown option %q; valid options: %s", key, strings.Join(known, ", "))
 		}
 		if _, twice := found[key]; twice {
-			return nil, fmt.Errorf("%q is given twice", key)
+			return nil, fmt.Errorf("%q is specified twice", key)
 		}
 		found[key] = value
 	}
@@ -194,10 +227,10 @@ func parseDisk(s string) (pact.DiskSpec, error) {
 		return pact.DiskSpec{}, fmt.Errorf("size: %w", err)
 	}
 	if size > pact.MaxDiskBytes {
-		return pact.DiskSpec{}, fmt.Errorf("size: a disk has %s at most", bytesText(pact.MaxDiskBytes))
+		return pact.DiskSpec{}, fmt.Errorf("size: the maximum disk size is %s", bytesText(pact.MaxDiskBytes))
 	}
 	if size == 0 || size%pact.SectorBytes != 0 {
-		err := fmt.Errorf("size: a disk has a multiple of %d bytes, and not none", pact.SectorBytes)
+		err := fmt.Errorf("size: must be a positive multiple of %d bytes", pact.SectorBytes)
 		if size > 0 && size < 1<<20 {
 			err = fmt.Errorf("%w: did you mean %sG?", err, strings.TrimRight(o["size"], "KMGTkmgtiBb"))
 		}
@@ -212,7 +245,7 @@ func diskTraits(o map[string]string, size uint64) (d pact.DiskSpec, err error) {
 	_, d.ReadOnly = o["readonly"]
 	serial, given := o["serial"]
 	if !pact.ValidSerial(serial) || given && serial == "" {
-		return d, fmt.Errorf("serial=%s: give 1 to 20 printable ASCII characters without spaces", serial)
+		return d, fmt.Errorf("serial=%s: expected 1 to 20 printable ASCII characters without spaces", serial)
 	}
 	d.Serial = serial
 	if bus, given := o["bus"]; given {
@@ -227,7 +260,7 @@ func diskTraits(o map[string]string, size uint64) (d pact.DiskSpec, err error) {
 		if text, given := o[name]; given {
 			n, err := strconv.ParseUint(text, 10, 32)
 			if err != nil || n == 0 {
-				return d, fmt.Errorf("%s=%s: give a number of bytes, like 4096", name, text)
+				return d, fmt.Errorf("%s=%s: expected a number of bytes, such as 4096", name, text)
 			}
 			*to = uint32(n)
 		}
@@ -244,7 +277,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 		return pact.NetSpec{}, err
 	}
 	if o["bridge"] == "" {
-		return pact.NetSpec{}, errors.New("bridge=NAME is needed")
+		return pact.NetSpec{}, errors.New("bridge=NAME is required")
 	}
 	n, err := makeNet(o["bridge"], o["mac"])
 	if err != nil {
@@ -255,7 +288,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 	}
 	if mtu, given := o["mtu"]; given {
 		if n.MTU, err = strconv.Atoi(mtu); err != nil || n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU {
-			return n, fmt.Errorf("mtu=%s: between %d and %d are possible", mtu, pact.MinMTU, pact.MaxMTU)
+			return n, fmt.Errorf("mtu=%s: must be between %d and %d", mtu, pact.MinMTU, pact.MaxMTU)
 		}
 	}
 	_, n.USO = o["uso"]
@@ -271,7 +304,7 @@ func parseQueues(o map[string]string) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > pact.MaxQueues {
-		return 0, fmt.Errorf("queues=%s: between 1 and %d are possible", text, pact.MaxQueues)
+		return 0, fmt.Errorf("queues=%s: must be between 1 and %d", text, pact.MaxQueues)
 	}
 	return n, nil
 }
@@ -284,7 +317,7 @@ func makeNet(bridge, address string) (pact.NetSpec, error) {
 	}
 	mac, err := net.ParseMAC(n.MAC)
 	if err != nil || len(mac) != 6 || mac[0]&1 != 0 {
-		return pact.NetSpec{}, fmt.Errorf("mac=%s: give a unicast address like 02:00:00:12:34:56", n.MAC)
+		return pact.NetSpec{}, fmt.Errorf("mac=%s: expected a unicast address such as 02:00:00:12:34:56", n.MAC)
 	}
 	n.MAC = mac.String()
 	return n, nil

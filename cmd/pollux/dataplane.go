@@ -16,7 +16,7 @@ func newDataplaneCommand() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:    "dataplane --config FILE",
-		Short:  "Hold one copy of a guest (started by the host daemon)",
+		Short:  "Run a guest's primary or replica (started by the host daemon)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		Run: func(*cobra.Command, []string) {
@@ -61,7 +61,7 @@ func newScribeCommand() *cobra.Command {
 	f.StringVar(&s.Host, "host", "", "this host's name")
 	f.StringVar(&s.Guest, "guest", "", "the guest")
 	f.StringVar(&s.Root, "root", "", "an empty directory to mount on")
-	f.BoolVar(&s.Strict, "strict", false, "end at any system call that is not expected")
+	f.BoolVar(&s.Strict, "strict", false, "exit on any unexpected system call")
 	for _, name := range []string{"log", "host", "guest"} {
 		must(cmd.MarkFlagRequired(name))
 	}

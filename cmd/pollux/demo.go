@@ -17,20 +17,27 @@ func (p *program) demoCommand() *cobra.Command {
 	var o demo.Options
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "See a guest outlive its host, on this machine",
-		Long: `Set up a whole cluster on this machine, two hosts and a witness in namespaces of their own, run a
-Redis server in a protected guest, put clients on it, and take the power from the host that runs it.
+		Short: "Run a failover demo on this machine",
+		Long: `Sets up two hosts and a witness in separate namespaces, runs a Redis server with clients in a protected guest, and cuts
+the power of the primary host. Everything is cleaned up on exit; logs are kept if the run found a problem.
 
-With --fault it does so unattended: it plays --rounds rounds of the fault at random moments, has all that
-the clients saw checked, and ends with 1 if an acknowledged write was lost, a connection reset or a read
-stale. Everything is gone when it ends, in whatever way; after a run that found something the logs are kept.
+With --fault the demo runs unattended. It injects the fault at a random time in each round and checks all replies. The
+exit code is 0 only if nothing was lost, reset, stale, duplicated, reordered or left without a reply, protection
+returned after each fault, and all event logs are intact. The faults are:
 
-Faults: kill (the process that runs the guest), power (the host is gone at once), hang (all its processes
-stop, and go on later), link (the replication network is cut), isolate (the host is cut off from everyone),
-daemon (a host's daemon is killed alone, which no guest may notice), memory (a page of the guest's memory is damaged).
+  kill     kill the guest's process
+  power    power off the host
+  hang     pause all processes of the host, and resume them later
+  link     cut the replication network
+  isolate  disconnect the host from all networks
+  daemon   kill only the host daemon, which must not affect guests
+  memory   corrupt a page of guest memory
 
-It runs as root, or as a user who may use /dev/kvm and /dev/net/tun and make user namespaces. On a machine without
-KVM it runs in an emulated host, several times as slow, and names the packages that this needs.`,
+Run it as root, or as a user who can use /dev/kvm, /dev/net/tun and user namespaces.
+
+Without KVM the demo uses an emulated host, which needs QEMU 10 or later, a kernel in /boot, 2 GB of memory and, for
+load, redis-benchmark, but not root. Missing packages are reported. The emulated clock counts instructions, so the
+figures are those of one slow core and the run takes several times longer than reported.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Fault == "" {
@@ -75,26 +82,26 @@ KVM it runs in an emulated host, several times as slow, and names the packages t
 			case err != nil:
 				return err
 			case !result.Good():
-				return errors.New("the run is not as it must be; see the result")
+				return errors.New("the run failed its checks; see the result")
 			}
 			return nil
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar((*string)(&o.Fault), "fault", "", "run unattended with this fault: "+demo.FaultNames())
-	f.IntVar(&o.Rounds, "rounds", 1, "with --fault: how many rounds")
-	f.StringVar((*string)(&o.Mode), "mode", string(pact.Checkpoints), "the guest's mode: checkpoints, lockstep or always-lockstep")
-	f.StringVar((*string)(&o.During), "during", string(demo.DuringNothing), "with --fault: what is going on when it comes: none, resync, switchover")
-	f.StringVar((*string)(&o.Victim), "victim", string(demo.VictimPrimary), "with --fault: whom it hits: primary, replica, witness")
-	f.DurationVar(&o.Silence, "silence", 0, "how long a host may be silent before its twin asks (the daemons' default)")
-	f.BoolVar(&o.Twice, "twice", false, "with --fault: twice in a row, each round")
-	f.BoolVar(&o.Load, "load", false, "with --fault: redis-benchmark runs all the time, too")
-	f.BoolVar(&o.Short, "short", false, "without --fault: play a shorter scene (the default in an emulated host)")
-	f.Uint64Var(&o.Seed, "seed", 0, "of all random choices (0: draw one)")
-	f.StringVar(&o.Dir, "dir", "", "where the demo's directory is made (the system's usual place for temporary files)")
-	f.BoolVar(&o.Keep, "keep", false, "leave configurations and logs behind")
-	f.BoolVarP(&o.Verbose, "verbose", "v", false, "have the daemons log everything")
-	f.Bool(emulatedFlag, false, "run in an emulated host although this machine has KVM")
+	f.IntVar(&o.Rounds, "rounds", 1, "with --fault: number of rounds")
+	f.StringVar((*string)(&o.Mode), "mode", string(pact.Checkpoints), "replication mode: checkpoints, lockstep or always-lockstep")
+	f.StringVar((*string)(&o.During), "during", string(demo.DuringNothing), "with --fault: operation in progress during the fault: none, resync or switchover")
+	f.StringVar((*string)(&o.Victim), "victim", string(demo.VictimPrimary), "with --fault: target of the fault: primary, replica or witness")
+	f.DurationVar(&o.Silence, "silence", 0, "failure detection timeout (default: the daemon's)")
+	f.BoolVar(&o.Twice, "twice", false, "with --fault: inject the fault twice per round")
+	f.BoolVar(&o.Load, "load", false, "with --fault: also run redis-benchmark throughout")
+	f.BoolVar(&o.Short, "short", false, "without --fault: run a shorter demo that stops redis-benchmark after the failover (the default in an emulated host)")
+	f.Uint64Var(&o.Seed, "seed", 0, "random seed (0: choose one)")
+	f.StringVar(&o.Dir, "dir", "", "parent of the demo's working directory (default: the temporary directory)")
+	f.BoolVar(&o.Keep, "keep", false, "keep configuration files and logs")
+	f.BoolVarP(&o.Verbose, "verbose", "v", false, "enable debug logging in the daemons")
+	f.Bool(emulatedFlag, false, "use an emulated host even if KVM is available")
 	cmd.AddCommand(keeperCommand(), agentCommand())
 	return p.withOutput(cmd)
 }

@@ -45,7 +45,7 @@ func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
 	if why != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%v.\n", why)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "The demo runs in an emulated host, whose clock counts instructions: it takes several times as long as it says.")
+	fmt.Fprintln(cmd.ErrOrStderr(), "The demo runs in an emulated host whose clock counts instructions: it takes several times longer than reported.")
 	args := append(slices.Clone(os.Args[1:]), "--"+emulatedFlag+"=false")
 	if !cmd.Flags().Changed("short") {
 		args = append(args, "--short")

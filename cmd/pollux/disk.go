@@ -15,16 +15,17 @@ import (
 func (p *program) diskCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "disk",
-		Short: "Make, convert and look at disk images",
-		Long: `Make, convert and look at disk images on this machine. Pollux keeps a guest's disks as raw files. It reads
-raw images, VHDs of fixed size and all that is packed with gzip, xz, zstd or bzip2 itself; the other formats come
-in and go out through qemu-img, from the package qemu-utils or qemu-img.
+		Short: "Create, convert and inspect disk images",
+		Long: `These commands work on local files and need no daemon. Pollux stores guest disks as raw files. It reads raw images,
+fixed-size VHDs and gzip, xz, zstd or bzip2 compression natively. Other formats require qemu-img (package qemu-utils or
+qemu-img).
 
-Read are:    ` + strings.Join(diskimage.Readable(), ", ") + `
-Written are: ` + strings.Join(diskimage.Formats(), ", ") + `
+  input formats   ` + strings.Join(diskimage.Readable(), ", ") + `
+  output formats  ` + strings.Join(diskimage.Formats(), ", ") + `
 
-A disk that a running machine uses is left alone. An image that needs further files of this machine, such as a
-snapshot its base, is refused, except for backups that Pollux has made.`,
+An existing target is replaced only with --force, and a new one appears only when it is complete and durable. Disks in
+use by a running VM are rejected. So are images that depend on other files, such as a backing file, except for Pollux
+backups.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -40,7 +41,7 @@ type diskOptions struct {
 }
 
 func (o *diskOptions) force(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.image.Replace, "force", false, "replace FILE if it exists")
+	cmd.Flags().BoolVar(&o.image.Replace, "force", false, "overwrite the target if it exists")
 }
 
 // ready reads what the flags say.
@@ -71,7 +72,7 @@ func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			i, err := do(cmd, args)
 			return p.respond(cmd, i, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%s: %s, %s (%d bytes), %s on this machine\n", i.Path, i.Format, bytesText(i.SizeBytes), i.SizeBytes, bytesText(i.ActualBytes))
+				fmt.Fprintf(w, "%s: %s, %s (%d bytes), %s allocated\n", i.Path, i.Format, bytesText(i.SizeBytes), i.SizeBytes, bytesText(i.ActualBytes))
 				for _, n := range i.Notes {
 					fmt.Fprintln(w, "note:", n)
 				}
@@ -83,13 +84,13 @@ func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.
 func (p *program) diskImportCommand() *cobra.Command {
 	var o diskOptions
 	var iso string
-	cmd := p.diskJob("import IMAGE FILE", "Make a raw disk from an image",
-		`Make a raw disk from an image of another hypervisor, also a packed one (gzip, xz, zstd, bzip2) or a disk of an
-OVA. FILE appears only when it is whole. An import that broke off goes on where it was when the same command is
-given again. With --force, FILE can be a block device that is at least as large as the disk.
+	cmd := p.diskJob("import IMAGE FILE", "Convert a disk image to a raw disk",
+		`IMAGE is a disk image from another hypervisor, optionally compressed (gzip, xz, zstd, bzip2), or an OVA. FILE appears
+only when it is complete. To resume an interrupted import, run the same command again. With --force, FILE can be a block
+device at least as large as the disk.
 
-The image's format is recognized. Say --format raw for a raw disk whose guest you don't trust: it may have
-written something there that looks like another format.`, 2,
+The format is detected automatically. Use --format raw for the raw disk of an untrusted guest, which could have written
+data that looks like another format.`, 2,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
 			if err := o.ready(); err != nil {
 				return diskimage.Info{}, err
@@ -108,8 +109,8 @@ written something there that looks like another format.`, 2,
 			})
 			return i, err
 		})
-	cmd.Flags().StringVar(&o.format, "format", "", "the image's format, where it is not to be recognized")
-	cmd.Flags().IntVar(&o.image.Number, "number", 0, "which disk of an OVA, counted from 0")
+	cmd.Flags().StringVar(&o.format, "format", "", "image format (default: detect)")
+	cmd.Flags().IntVar(&o.image.Number, "number", 0, "number of the disk in an OVA, from 0")
 	virtioWinFlag(cmd.Flags(), &iso)
 	o.force(cmd)
 	return cmd
@@ -117,7 +118,7 @@ written something there that looks like another format.`, 2,
 
 func (p *program) diskExportCommand() *cobra.Command {
 	var o diskOptions
-	cmd := p.diskJob("export FILE IMAGE", "Write a raw disk as an image of another format", "", 2,
+	cmd := p.diskJob("export FILE IMAGE", "Convert a raw disk to another image format", "", 2,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
 			if err := o.ready(); err != nil {
 				return diskimage.Info{}, err
@@ -127,8 +128,8 @@ func (p *program) diskExportCommand() *cobra.Command {
 			}
 			return diskimage.Look(cmd.Context(), args[1], o.image.Format)
 		})
-	cmd.Flags().StringVar(&o.format, "format", string(diskimage.QCOW2), "the image's format: "+strings.Join(diskimage.Formats(), ", "))
-	cmd.Flags().BoolVar(&o.image.Compress, "compress", false, "compress it (qcow2, vmdk)")
+	cmd.Flags().StringVar(&o.format, "format", string(diskimage.QCOW2), "image format: "+strings.Join(diskimage.Formats(), ", "))
+	cmd.Flags().BoolVar(&o.image.Compress, "compress", false, "compress the image (qcow2, vmdk)")
 	rawFlag(cmd, &o.image.Raw)
 	o.force(cmd)
 	return cmd
@@ -136,7 +137,7 @@ func (p *program) diskExportCommand() *cobra.Command {
 
 // rawFlag lets somebody say of a disk what its first bytes hide.
 func rawFlag(cmd *cobra.Command, raw *bool) {
-	cmd.Flags().BoolVar(raw, "raw", false, "FILE is a raw disk, even if it looks like an image of another format")
+	cmd.Flags().BoolVar(raw, "raw", false, "treat FILE as a raw disk even if it looks like another format")
 }
 
 // diskSize reads the size that a command was given.
@@ -150,7 +151,7 @@ func diskSize(s string) (uint64, error) {
 
 func (p *program) diskCreateCommand() *cobra.Command {
 	var o diskOptions
-	cmd := p.diskJob("create FILE SIZE", "Make an empty raw disk", "", 2,
+	cmd := p.diskJob("create FILE SIZE", "Create an empty raw disk", "", 2,
 		func(_ *cobra.Command, args []string) (diskimage.Info, error) {
 			size, err := diskSize(args[1])
 			if err != nil {
@@ -167,9 +168,9 @@ func (p *program) diskCreateCommand() *cobra.Command {
 
 func (p *program) diskResizeCommand() *cobra.Command {
 	var o diskimage.ResizeOptions
-	cmd := p.diskJob("resize FILE SIZE", "Change the size of a raw disk",
-		`Change the size of a raw disk that is not yet a guest's. The disks of a guest in a cluster have one size on all of
-its hosts: "pollux guest set" makes them larger.`, 2,
+	cmd := p.diskJob("resize FILE SIZE", "Resize a raw disk file",
+		`Use this only for disks that do not yet belong to a guest. A guest's disks must have the same size on all its hosts:
+grow them with "pollux guest set".`, 2,
 		func(_ *cobra.Command, args []string) (diskimage.Info, error) {
 			size, err := diskSize(args[1])
 			if err != nil {
@@ -180,20 +181,20 @@ its hosts: "pollux guest set" makes them larger.`, 2,
 			}
 			return diskimage.Resize(args[0], size, o)
 		})
-	cmd.Flags().BoolVar(&o.Shrink, "shrink", false, "allow a smaller size, which cuts off the end of the disk")
+	cmd.Flags().BoolVar(&o.Shrink, "shrink", false, "allow shrinking, which discards the end of the disk")
 	rawFlag(cmd, &o.Raw)
 	return cmd
 }
 
 func (p *program) diskInfoCommand() *cobra.Command {
 	var o diskOptions
-	cmd := p.diskJob("info IMAGE", "Say what a disk image is", "", 1,
+	cmd := p.diskJob("info IMAGE", "Show the format and size of a disk image", "", 1,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
 			if err := o.ready(); err != nil {
 				return diskimage.Info{}, err
 			}
 			return diskimage.Look(cmd.Context(), args[0], o.image.Format)
 		})
-	cmd.Flags().StringVar(&o.format, "format", "", "the image's format, where it is not to be recognized")
+	cmd.Flags().StringVar(&o.format, "format", "", "image format (default: detect)")
 	return cmd
 }

@@ -19,9 +19,10 @@ type diskChecked struct {
 func (p *program) diskCheckCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "check PATH",
-		Short: "Read backups back, and compare them with their sums",
-		Long: `Read backups back that "pollux guest backup --to" has made, and compare all that they hold with the sums from that time. PATH is
-their directory, or one image, with which those that it builds on are read. The command fails if a disk can't be restored from each of them.`,
+		Short: "Verify backups against their checksums",
+		Long: `Reads backups created by "pollux guest backup --to" and compares all data with the checksums recorded at backup time.
+PATH is a backup directory, or one image, which is verified with the images it depends on. The command fails if any
+image cannot be restored.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			progress := newProgress(cmd.ErrOrStderr())
@@ -35,10 +36,10 @@ their directory, or one image, with which those that it builds on are read. The 
 				return err
 			}
 			answer, bad := diskChecked{images}, 0
-			rows := [][]string{{"IMAGE", "MADE", "DISK", "READ", "STATE"}}
+			rows := [][]string{{"IMAGE", "CREATED", "DISK", "READ", "STATE"}}
 			if err := p.write(cmd.OutOrStdout(), &answer, func(w io.Writer) {
 				for _, i := range answer.Images {
-					state, made := "whole", i.Time.Local().Format(time.DateTime)
+					state, made := "intact", i.Time.Local().Format(time.DateTime)
 					if i.Error != "" {
 						state = i.Error
 					}
@@ -57,7 +58,7 @@ their directory, or one image, with which those that it builds on are read. The 
 				}
 			}
 			if bad > 0 {
-				return fmt.Errorf("%d of %d images can't be relied on: make the next backup into an empty directory", bad, len(images))
+				return fmt.Errorf("%d of %d images failed verification: write the next backup to an empty directory", bad, len(images))
 			}
 			return nil
 		},

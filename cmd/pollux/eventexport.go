@@ -40,7 +40,7 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 	free := func() error {
 		for _, name := range []string{o.to, o.to + aboutSuffix} {
 			if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
-				return errors.Join(err, fmt.Errorf("%s is there already: name a new file, or move that one away", name))
+				return errors.Join(err, fmt.Errorf("%s already exists: choose another file name or move the file", name))
 			}
 		}
 		return nil
@@ -85,15 +85,15 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		err = os.Rename(part, o.to)
 	}
 	if err != nil {
-		return fmt.Errorf("the export is not complete, %s has its first %d events: %w", part, n, err)
+		return fmt.Errorf("the export is incomplete, %s contains only the first %d events: %w", part, n, err)
 	}
 	warn(cmd, append(end.Warnings, end.Gaps()...))
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s has %d events of %s\n", plain.Text(o.to), n, logsOf(end))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s contains %d events from %s\n", plain.Text(o.to), n, logsOf(end))
 	if end.Selection != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "It is a selection: %s. %s says so; keep the two files together\n", plain.Text(end.Selection), plain.Text(o.to+aboutSuffix))
+		fmt.Fprintf(cmd.ErrOrStderr(), "The export is filtered: %s. The filter is recorded in %s; keep the two files together\n", plain.Text(end.Selection), plain.Text(o.to+aboutSuffix))
 	}
 	if damages > 0 {
-		return fmt.Errorf("%d places of the log are damaged, and what was there is missing in %s: %w", damages, o.to, errDamaged)
+		return fmt.Errorf("the log is damaged in %d places, and those events are missing from %s: %w", damages, o.to, errDamaged)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func descriptionOf(path string) (*console.HistoryEnd, error) {
 	case err != nil:
 		return nil, err
 	case json.Unmarshal(text, &d) != nil || d.End == nil:
-		return nil, fmt.Errorf("%s is not the description of an export: fetch it again from where the export was made", path+aboutSuffix)
+		return nil, fmt.Errorf("%s is not an export description: copy it again from where the export was created", path+aboutSuffix)
 	}
 	return d.End, nil
 }
@@ -188,7 +188,7 @@ func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.
 		if bytes.HasPrefix(line, []byte(`{"end":`)) && err == nil {
 			line, err = r.ReadSlice('\n') // nothing may follow it
 			if len(line) > 0 {
-				return nil, fmt.Errorf("%s: something follows the description at its end", path)
+				return nil, fmt.Errorf("%s: unexpected data after the description", path)
 			}
 		}
 		if len(line) == 0 && errors.Is(err, io.EOF) {
@@ -200,7 +200,7 @@ func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.
 		}
 		e, err := audit.ParseLine(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d of %s %w. Only an export with -o json can be checked, and only as it was written", x.Events+1, path, err)
+			return nil, fmt.Errorf("line %d of %s %w. Only unmodified exports created with -o json can be verified", x.Events+1, path, err)
 		}
 		sum.Write(line)
 		x.take(&e)
@@ -225,11 +225,11 @@ func (x *exported) take(e *audit.Event) {
 func (x *exported) fits(path string, about *console.HistoryEnd) error {
 	switch {
 	case x.Events != about.Events:
-		return fmt.Errorf("%s has %d events, and had %d when it was exported", path, x.Events, about.Events)
+		return fmt.Errorf("%s contains %d events, but %d were exported", path, x.Events, about.Events)
 	case x.SHA256 != about.SHA256:
-		return fmt.Errorf("%s is not as it was exported: its lines were moved or replaced", path)
+		return fmt.Errorf("%s was modified after export: lines were reordered or replaced", path)
 	case about.Selection == "" && len(x.tips) > len(about.Logs):
-		return fmt.Errorf("%s is to have all events of its logs, and lines of them are missing", path)
+		return fmt.Errorf("%s should contain all events of its logs, but lines are missing", path)
 	}
 	x.Selection, x.Logs = about.Selection, about.Logs
 	return nil
@@ -255,11 +255,11 @@ func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 	warn(cmd, about.Gaps())
 	return true, p.write(cmd.OutOrStdout(), x, func(w io.Writer) {
 		if x.Selection == "" {
-			fmt.Fprintf(w, "%s is whole: %s, of %s\n", path, x.span(), logsOf(about))
+			fmt.Fprintf(w, "%s is intact: %s, from %s\n", path, x.span(), logsOf(about))
 			return
 		}
-		fmt.Fprintf(w, "%s is a selection (%s): %s. Each line is whole, and none was added or taken away since the export.\n", path, plain.Text(x.Selection), x.span())
-		fmt.Fprintln(w, "Only whole logs can show that the selection has left nothing out.")
+		fmt.Fprintf(w, "%s is a filtered export (%s): %s. Each line is intact, and none was added or removed since the export.\n", path, plain.Text(x.Selection), x.span())
+		fmt.Fprintln(w, "Only the complete logs can prove that no matching event was omitted.")
 	})
 }
 
@@ -285,9 +285,9 @@ func (p *program) verifyUndescribed(cmd *cobra.Command, path string, why error) 
 	case err != nil:
 		return why
 	case x.late || len(hosts) < 2 || len(x.tips) != len(hosts):
-		return fmt.Errorf("%w\nEach line of the file is whole by itself. If it is a selection, it lacks the description that --to writes, %s", why, path+aboutSuffix)
+		return fmt.Errorf("%w\nEach individual line is intact. If this is a filtered export, the description written by --to is missing: %s", why, path+aboutSuffix)
 	}
-	return p.write(cmd.OutOrStdout(), x, func(w io.Writer) { fmt.Fprintf(w, "%s is whole: %s, of %d logs\n", path, x.span(), len(hosts)) })
+	return p.write(cmd.OutOrStdout(), x, func(w io.Writer) { fmt.Fprintf(w, "%s is intact: %s, from %d logs\n", path, x.span(), len(hosts)) })
 }
 
 // eventsOfExport reads an export that has a description.
@@ -312,7 +312,7 @@ func eventsOfExport(path string, about *console.HistoryEnd) historySource {
 		}
 		end := &console.HistoryEnd{Logs: about.Logs, Selection: strings.Trim(about.Selection+", "+q.Selection(), ", ")}
 		if about.Selection != "" {
-			end.Warnings = []string{fmt.Sprintf("%s is a selection: %s", path, about.Selection)}
+			end.Warnings = []string{fmt.Sprintf("%s is a filtered export: %s", path, about.Selection)}
 		}
 		return end, newest.flush()
 	}

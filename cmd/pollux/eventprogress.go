@@ -15,7 +15,7 @@ import (
 
 const logProgressEvery = 2 * time.Second
 
-var errLogWorkInterrupted = errors.New("interrupted before it was complete")
+var errLogWorkInterrupted = errors.New("interrupted before completion")
 
 // logProgress reports long work on event logs on standard error, and ends it when the command is interrupted.
 type logProgress struct {

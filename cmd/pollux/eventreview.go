@@ -64,7 +64,7 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "\n%d exceptions and %d other events %s.\n", first.Events, rest.Events, since)
 	if o.query.SinceReview = false; o.query.Selection() == "" && len(seen) > 0 { // a selection is no review of all that it has passed over
-		fmt.Fprintf(cmd.ErrOrStderr(), "When you have read them: `pollux events reviewed %s`\n", plain.Shell(seen.String()))
+		fmt.Fprintf(cmd.ErrOrStderr(), "After reading them, run `pollux events reviewed %s`\n", plain.Shell(seen.String()))
 	}
 	if len(damages) > 0 {
 		return errDamaged
@@ -77,13 +77,12 @@ func (p *program) eventsReviewedCommand() *cobra.Command {
 	var next string
 	cmd := &cobra.Command{
 		Use:   "reviewed [THROUGH]",
-		Short: "Record that you have reviewed the events",
-		Long: `Record that you have reviewed the events. THROUGH says how far, as pollux events --since-last-review has told you: the next review
-begins behind that. Without it, all events count as reviewed that there are now.
+		Short: "Mark events as reviewed",
+		Long: `THROUGH is the log position printed by "pollux events --since-last-review". The next review starts after it. Without
+THROUGH, all current events are marked as reviewed.
 
-From the first review on, an alarm comes when the next one is overdue.`,
-		Example: `  pollux events reviewed a:120,b:88,w:61 --note "the refused logins were a test" --next 7d`,
-		Args:    cobra.MaximumNArgs(1),
+After the first review, an alarm is raised whenever the next one is overdue.`,
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
 				if q.Through, err = console.ParsePlaces(args[0]); err != nil {
@@ -95,7 +94,7 @@ From the first review on, an alarm comes when the next one is overdue.`,
 				q.NextSeconds = -1
 			case next == "":
 			case err != nil || every < time.Second:
-				return usagef("--next %q: give a time like 7d or 12h, or never", next)
+				return usagef("--next %q: expected a duration such as 7d or 12h, or never", next)
 			default:
 				q.NextSeconds = int64(every / time.Second)
 			}
@@ -104,9 +103,9 @@ From the first review on, an alarm comes when the next one is overdue.`,
 			return p.respond(cmd, r, err, func(w io.Writer) { describeReview(w, r, q.DryRun) })
 		},
 	}
-	cmd.Flags().StringVar(&q.Note, "note", "", "what you have found, for the event log")
-	cmd.Flags().StringVar(&next, "next", "", "when the next review is due, and each after it: like 7d, or never (default: as before, at first 30d)")
-	cmd.Flags().BoolVar(&q.DryRun, "dry-run", false, "check it, and record nothing")
+	cmd.Flags().StringVar(&q.Note, "note", "", "findings to record in the event log")
+	cmd.Flags().StringVar(&next, "next", "", "review interval, e.g. 7d, or never (default: unchanged, initially 30d)")
+	cmd.Flags().BoolVar(&q.DryRun, "dry-run", false, "validate the review without recording it")
 	return p.withOutput(cmd)
 }
 

@@ -38,18 +38,19 @@ func (p *program) eventsCommand() *cobra.Command {
 	q := &o.query
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened, from the event logs of all members",
-		Long: `Show what happened, from the event logs of all members, oldest first: the newest 100 events, or all where --all, --since, --until, --to or
---since-last-review is given. A warning names each member whose events are missing. With -o json each event is the line of its log as it is,
-with its hash.
+		Short: "Show the event logs of all members",
+		Long: `Shows the cluster's history and audit trail, oldest first: the last 100 events, or all events with --all, --since,
+--until, --to or --since-last-review. A warning names each member whose events are missing. With -o json, each event is
+the original log line, including its hash.
 
---about takes one of these topics:
+Topics for --about:
+
 ` + topicList() + `
---since and --until take a time like 2026-01-31, "2026-01-31 09:00" or 2026-01-31T09:00:00Z, or how long ago: 90m, 12h, 30d.`,
-		Example: `  pollux events --guest ehr -f
-  pollux events --about refused --since 7d
-  pollux events --since-last-review
-  pollux events --since 2026-01-01 --until 2026-02-01 -o csv --to january.csv`,
+--since and --until accept a time (2026-01-31, "2026-01-31 09:00", 2026-01-31T09:00:00Z, today, yesterday) or an age
+(90m, 12h, 30d, "2 hours ago").
+
+A modified log line is omitted and reported on standard error, with exit code 1. An unknown kind or invalid guest name
+gives exit code 2. An unknown guest or actor is only a warning, because old events may have been deleted.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.settle(cmd.Flags().Changed("limit"), time.Now()); err != nil {
@@ -65,22 +66,22 @@ with its hash.
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVarP(&o.follow, "follow", "f", false, "go on and show what comes")
-	f.IntVarP(&q.Limit, "limit", "n", eventsShown, "how many are shown at most: the newest of those that are wanted")
-	f.BoolVar(&o.all, "all", false, "show all, however many there are")
-	f.StringVar(&q.Guest, "guest", "", "only those of this guest")
-	f.StringSliceVar(&q.Kinds, "kind", nil, "only those of this kind; may be given several times")
-	f.StringVar(&q.Actor, "actor", "", "only what this one did: user:jane, root, daemon")
-	f.StringVar(&q.Member, "member", "", "only those in the log of this member")
-	f.StringVar(&q.About, "about", "", "only those of this topic")
-	f.StringVar(&q.Order, "order", "", "only the records of the order with this order_id, on all members")
-	f.BoolVar(&q.SinceReview, "since-last-review", false, "those that no review has covered, the exceptions first")
-	f.BoolVar(&o.format.details, "details", false, "show all that each event holds below its sentence")
-	f.StringVar(&o.since, "since", "", "only those from this time on, or not older than this")
-	f.StringVar(&o.until, "until", "", "only those before this time")
-	f.StringVar(&o.file, "file", "", "read and check this log file instead of asking the daemon")
-	f.StringVar(&o.to, "to", "", "write them to this new file")
-	f.VarP(&o.format, "output", "o", "how events are written: table, json, yaml or csv")
+	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing new events, like tail -f")
+	f.IntVarP(&q.Limit, "limit", "n", eventsShown, "show at most this many of the newest matching events")
+	f.BoolVar(&o.all, "all", false, "show all matching events")
+	f.StringVar(&q.Guest, "guest", "", "filter by guest")
+	f.StringSliceVar(&q.Kinds, "kind", nil, "filter by event kind; repeatable")
+	f.StringVar(&q.Actor, "actor", "", "filter by actor, e.g. user:jane, root or daemon")
+	f.StringVar(&q.Member, "member", "", "show only this member's log")
+	f.StringVar(&q.About, "about", "", "filter by topic")
+	f.StringVar(&q.Order, "order", "", "show only the events of the operation with this order_id, from all members")
+	f.BoolVar(&q.SinceReview, "since-last-review", false, "show unreviewed events, exceptions first")
+	f.BoolVar(&o.format.details, "details", false, "show all fields of each event (verbose)")
+	f.StringVar(&o.since, "since", "", "show events from this time or age on")
+	f.StringVar(&o.until, "until", "", "show events before this time or age")
+	f.StringVar(&o.file, "file", "", "read and verify this log file instead of querying the daemon")
+	f.StringVar(&o.to, "to", "", "export the events to this new file")
+	f.VarP(&o.format, "output", "o", "output format: table, json, yaml or csv")
 	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml", "csv"}, cobra.ShellCompDirectiveNoFileComp)))
 	must(cmd.RegisterFlagCompletionFunc("member", func(cmd *cobra.Command, _ []string, begin string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return p.completeMembers(cmd, nil, begin)
@@ -107,15 +108,15 @@ func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
 	q := &o.query
 	switch {
 	case q.Limit < 1:
-		return usagef("--limit %d: at least 1", q.Limit)
+		return usagef("--limit %d: must be at least 1", q.Limit)
 	case o.all && limited:
-		return usagef("--all and --limit: one of them")
+		return usagef("--all and --limit are mutually exclusive")
 	case o.follow && (o.to != "" || o.until != ""):
-		return usagef("--follow has no end: leave out --to and --until")
+		return usagef("--follow cannot be combined with --to or --until")
 	case o.file != "" && needsHistory(q):
-		return usagef("--member, --about, --order and --since-last-review ask the daemon: leave out --file")
+		return usagef("--member, --about, --order and --since-last-review require the daemon: omit --file")
 	case q.SinceReview && o.to == "" && (o.follow || limited || q.About != ""):
-		return usagef("--since-last-review shows all exceptions, and then the rest: leave out --follow, --limit and --about")
+		return usagef("--since-last-review cannot be combined with --follow, --limit or --about")
 	}
 	if q.Since, err = moment(o.since, now); err != nil {
 		return usagef("--since %v", err)
@@ -151,7 +152,7 @@ func moment(text string, now time.Time) (time.Time, error) {
 	}
 	ago, err := parseTime(span, 1<<16-1)
 	if err != nil || ago < 0 {
-		return time.Time{}, fmt.Errorf("%q: give a time like 2026-01-31 or \"2026-01-31 09:00\", today or yesterday, or how long ago, like 12h or 30d", text)
+		return time.Time{}, fmt.Errorf("%q: expected a time such as 2026-01-31, \"2026-01-31 09:00\", today or yesterday, or an age such as 12h or 30d", text)
 	}
 	if ago == 0 {
 		return time.Time{}, nil
@@ -160,7 +161,7 @@ func moment(text string, now time.Time) (time.Time, error) {
 }
 
 // errDamaged says that lines are missing in what was shown.
-var errDamaged = errors.New("the event log is damaged: `pollux events verify` tells more")
+var errDamaged = errors.New("the event log is damaged: run `pollux events verify` for details")
 
 // showEvents writes events to standard output.
 func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {

@@ -44,11 +44,11 @@ func (p *program) historySource(file string) historySource {
 			}
 		}
 		if needsHistory(&q) { // until level 3
-			return nil, console.Errorf(console.CodeRefused, "this member's daemon is of an older version, which knows none of --member, --about, --order and --since-last-review: upgrade it, or ask another member")
+			return nil, console.Errorf(console.CodeRefused, "this member runs an older version without --member, --about, --order and --since-last-review: upgrade it or use another member")
 		}
 		end, err := one(ctx, q, fn, damaged)
 		if err == nil && len(q.After) == 0 {
-			end.Warnings = append(end.Warnings, "this member's daemon is of an older version, and shows its own events only")
+			end.Warnings = append(end.Warnings, "this member runs an older version and shows only its own events")
 		}
 		return end, err
 	}
@@ -202,7 +202,7 @@ func (o *olderDaemon) events(ctx context.Context, q console.EventQuery, fn func(
 		return nil, err
 	}
 	if q.Limit == 0 && q.Wait == 0 && len(all) == olderMax && !all[0].Time.Before(q.Since) {
-		return nil, fmt.Errorf("this member's daemon is of an older version and gives its newest %d events only: upgrade it, or read its log with --file there", olderMax)
+		return nil, fmt.Errorf("this member runs an older version and returns only its newest %d events: upgrade it, or read its log locally with --file", olderMax)
 	}
 	end := &console.EventsEnd{}
 	for _, e := range unseen(o.last, all) {

@@ -35,24 +35,24 @@ func archivedEvidence(a *archive.Report, guest string, until time.Time) (*eviden
 		}
 	}
 	if !named {
-		return nil, console.Errorf(console.CodeNoSuchGuest, "no event of the archive names a guest %q", guest)
+		return nil, console.Errorf(console.CodeNoSuchGuest, "the archive contains no events for guest %q", guest)
 	}
-	proven := "It is proven with your keys."
+	proven := "It was verified with your keys."
 	if !a.KeysGiven {
-		proven = "It is whole in itself, but was checked with its own keys only: give yours by --keys."
+		proven = "It is self-consistent, but was verified only with its own keys: supply yours with --keys."
 	}
 	members := slices.Sorted(maps.Keys(parts))
 	logs := evidence.Logs{Remarks: []string{
-		fmt.Sprintf("Made of the event logs of %s, in the archive for “%s” of %s. %s", strings.Join(members, ", "), a.For, evidence.When(a.At), proven),
+		fmt.Sprintf("Based on the event logs of %s, in the archive for “%s” of %s. %s", strings.Join(members, ", "), a.For, evidence.When(a.At), proven),
 	}}
 	for _, member := range members {
 		logs.Add(member, evidence.Part{Events: parts[member]})
 		if alone[member] > 0 {
-			logs.Remarks = append(logs.Remarks, fmt.Sprintf("No other member has cosigned the last %d of the records of %s that are used here.", alone[member], member))
+			logs.Remarks = append(logs.Remarks, fmt.Sprintf("The last %d records of %s used here are not cosigned by another member.", alone[member], member))
 		}
 	}
 	for _, note := range a.Notes {
-		logs.Remarks = append(logs.Remarks, "Note of the archive: "+note)
+		logs.Remarks = append(logs.Remarks, "Archive note: "+note)
 	}
 	return evidence.Join(guest, logs), nil
 }

@@ -28,21 +28,22 @@ const (
 )
 
 const exitCodesHelp = `Exit codes:
-   0  done
-   1  failed
-   2  the command line or the configuration is wrong
-   3  there is no such guest
-   4  no majority of the voters answers: nothing was changed
-   5  it needs a protected guest, and this one is not
-   6  it was asked for, and has not come about in time
-   7  nobody can say yet whether the change was made: look before you ask again
-   8  dangerous, and not confirmed
-   9  refused: the state does not allow it
-  10  the daemon does not answer, or asks for fewer requests
-  11  the token is not good, or its user's role does not reach that far
-  12  the machines that were qualified are not fit, or a drill has failed
-  13  whether they are could not be found out, or a drill was broken off
-  14  a member of the cluster has a trouble: its disk, its clock or its version`
+
+   0  success
+   1  failure
+   2  invalid command line or configuration
+   3  guest not found
+   4  no quorum; nothing was changed
+   5  the guest is not protected; with "pollux status --check", a guest is down or at risk
+   6  the request was accepted but did not complete in time
+   7  result unknown; check whether the change was made before retrying
+   8  a dangerous operation was not confirmed
+   9  refused: not allowed in the current state, name already in use, or member not found
+  10  the daemon is not responding or is rate limiting requests
+  11  invalid token, or permission denied
+  12  qualification or drill failed
+  13  qualification inconclusive, or drill aborted
+  14  a member has a problem: disk space or speed, CPU or memory load, event log, clock or version`
 
 var exitCodes = map[console.Code]int{
 	console.CodeInvalid:           exitUsage,

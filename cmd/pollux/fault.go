@@ -13,8 +13,8 @@ import (
 )
 
 func (p *program) faultCommand() *cobra.Command {
-	cmd := commandGroup("fault", "Report faults, or have something break to see that nothing comes of it", "")
-	inject := commandGroup("inject", "Have something break", "")
+	cmd := commandGroup("fault", "Inject test faults and report hardware errors", "")
+	inject := commandGroup("inject", "Inject a fault to test protection", "")
 	inject.AddCommand(p.faultMemoryCommand(), p.faultDiskCommand(), p.faultLinkCommand(), p.faultProcessCommand())
 	cmd.AddCommand(inject, p.faultReportCommand())
 	return cmd
@@ -26,10 +26,12 @@ func (p *program) faultReportCommand() *cobra.Command {
 	var uncorrectable bool
 	cmd := &cobra.Command{
 		Use:   "report MODULE",
-		Short: "Count errors of a memory module of this host",
-		Long: `Tell this host's daemon of errors of its memory, for those that the kernel does not count itself: from the log of a
-management controller, say, or a vendor's agent. MODULE is the memory module's name there. Too many within a time, and the host's
-guests are switched over to their replicas; see docs/evacuation.md.`,
+		Short: "Report errors of a memory module on this host",
+		Long: `Use this for ECC errors that the kernel does not count, such as those logged by a BMC or a vendor's agent. MODULE is the
+name of the memory module in that log. If the error rate is too high, the host's guests are switched over to their
+replicas; see docs/evacuation.md.
+
+The command prints nothing. Exit code 9 means that error counting is disabled on this host.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			r.Module, r.Operator, r.Corrected = args[0], operator(), n
@@ -39,9 +41,9 @@ guests are switched over to their replicas; see docs/evacuation.md.`,
 			return p.client().ReportMemoryErrors(ctx, r)
 		}),
 	}
-	cmd.Flags().Uint64Var(&n, "errors", 1, "how many there were since the last report")
-	cmd.Flags().BoolVar(&uncorrectable, "uncorrectable", false, "the hardware could not correct them")
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "check and do nothing")
+	cmd.Flags().Uint64Var(&n, "errors", 1, "number of errors since the last report")
+	cmd.Flags().BoolVar(&uncorrectable, "uncorrectable", false, "the errors were uncorrectable")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "validate the report without recording it")
 	return cmd
 }
 
@@ -50,27 +52,31 @@ func (p *program) faultMemoryCommand() *cobra.Command {
 	q := console.FaultRequest{Fault: "memory"}
 	var page string
 	var yes bool
-	cmd := p.mutation("memory", "Damage a page of a guest's memory", `Have a page of a guest's memory behave as if its hardware were damaged (an uncorrectable error). A protected guest
-goes on: with its replica's copy of the page, or, where the page was written since the last checkpoint, on the replica's host. A guest
-without a replica dies of it once it touches the page. A guest that was not created with --test asks first.`, &o, false,
+	cmd := p.mutation("memory", "Inject an uncorrectable memory error", `Simulates a hardware error in one page of guest memory. Requires Linux 6.6.
+
+A clean page is repaired from the replica. If the page was written since the last checkpoint, the guest fails over. A
+guest without a replica is terminated when it accesses the page. A damaged page of the replica is sent again. An error
+in the guest's page tables is indistinguishable from a guest bug and may crash it.
+
+Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if page != "random" {
 				n, err := strconv.ParseUint(page, 10, 31)
 				if err != nil {
-					return nil, usagef("--page %s: a number, or random", page)
+					return nil, usagef("--page %s: expected a number or random", page)
 				}
 				i := int(n)
 				q.Page = &i
 			}
 			q.DryRun = o.dryRun
-			return p.inject(ctx, cmd, name, q, yes, "may be lost by a memory error")
+			return p.inject(ctx, cmd, name, q, yes, "may be terminated by a memory error")
 		})
 	f := cmd.Flags()
-	f.StringVar(&page, "page", "random", "the page's number in the guest's memory, from 0, or random")
-	f.StringVar(&q.State, "state", "", "clean or dirty: whether it has been written since the last checkpoint (default: as it is)")
-	f.StringVar(&q.Copy, "host", "primary", "whose copy: primary or replica")
-	f.BoolVar(&q.Quiet, "quiet", false, "report nothing: the guest finds the error when it touches the page")
-	f.BoolVar(&yes, "yes", false, "confirm without being asked that the guest may be lost")
+	f.StringVar(&page, "page", "random", "number of the 4096-byte page, from 0 and contiguous across the 4 GiB boundary, or random for a page in use")
+	f.StringVar(&q.State, "state", "", "require the page to be clean, or dirty (written since the last checkpoint); a mismatch is logged as an event (default: either)")
+	f.StringVar(&q.Copy, "host", "primary", "side to affect: primary or replica")
+	f.BoolVar(&q.Quiet, "quiet", false, "do not signal the error until the page is accessed")
+	f.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may be terminated")
 	return cmd
 }
 
@@ -82,7 +88,7 @@ func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q
 		return nil, err
 	}
 	if !g.Spec.Test {
-		if q.Confirm, err = confirm(cmd, yes || q.DryRun, "guest", name, name+" is not a test guest, and "+danger); err != nil {
+		if q.Confirm, err = confirm(cmd, yes || q.DryRun, "guest", name, name+" is not a test guest and "+danger); err != nil {
 			return nil, err
 		}
 	}
@@ -95,9 +101,14 @@ func (p *program) faultDiskCommand() *cobra.Command {
 	var f link.DiskFault
 	var lasts time.Duration
 	var offset, length, whose string
-	cmd := p.mutation("disk", "Have a guest's disk fail", `Have a disk of a guest fail on one of its hosts: as one with bad sectors, one that can't be written, is full, or does not answer.
-A protected guest goes on: with what its replica's disk holds, or on the replica's host. A guest without a replica gets the error. A guest
-that was not created with --test asks first.`, &o, false,
+	cmd := p.mutation("disk", "Inject a disk failure", `Simulates bad sectors, write errors, a full disk or a hung disk on one of the guest's hosts. A new fault replaces the
+previous one. A hang counts as a failure after 30 seconds.
+
+On the primary, unreadable data is read from the replica. On a full disk, writes wait and the guest is switched over if
+the other host has free space. Other faults cause a failover. On the replica, unreadable data is sent again, and other
+faults leave the guest running solo. A guest without a replica gets the I/O error.
+
+Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			for _, n := range []struct {
 				flag, text string
@@ -108,21 +119,21 @@ that was not created with --test asks first.`, &o, false,
 				}
 				v, err := parseBytes(n.text)
 				if err != nil || v > math.MaxInt64 {
-					return nil, usagef("--%s %s: a number of bytes, as 64K or 1G", n.flag, n.text)
+					return nil, usagef("--%s %s: expected a size such as 64K or 1G", n.flag, n.text)
 				}
 				*n.into = int64(v)
 			}
 			f.Seconds = lasts.Seconds()
-			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "disk", Disk: &f, Copy: whose, DryRun: o.dryRun}, yes, "may lose what it writes meanwhile")
+			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "disk", Disk: &f, Copy: whose, DryRun: o.dryRun}, yes, "may lose data written during the fault")
 		})
 	fl := cmd.Flags()
-	fl.IntVar(&f.Disk, "disk", 0, "the disk's number, from 0")
-	fl.StringVar(&f.Kind, "kind", link.DiskUnreadable, "read (a range can't be read until it is written), write (writes and flushes fail), full or hang")
-	fl.StringVar(&offset, "offset", "0", "where the range that can't be read begins, in bytes")
-	fl.StringVar(&length, "bytes", "64K", "how long it is; 0: up to the disk's end")
-	fl.DurationVar(&lasts, "for", time.Minute, "when the disk is good again")
-	fl.StringVar(&whose, "host", "primary", "whose copy: primary or replica")
-	fl.BoolVar(&yes, "yes", false, "confirm without being asked that the guest may be lost")
+	fl.IntVar(&f.Disk, "disk", 0, "disk number, from 0")
+	fl.StringVar(&f.Kind, "kind", link.DiskUnreadable, "fault type: read (a range is unreadable until rewritten), write (writes and flushes fail), full or hang")
+	fl.StringVar(&offset, "offset", "0", "start of the unreadable range, in bytes")
+	fl.StringVar(&length, "bytes", "64K", "length of the unreadable range (0: to the end of the disk)")
+	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
+	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may be terminated")
 	return cmd
 }
 
@@ -132,27 +143,31 @@ func (p *program) faultLinkCommand() *cobra.Command {
 	var f link.LinkFault
 	var lasts time.Duration
 	var which, whose string
-	cmd := p.mutation("link", "Have a guest's replication link fail", `Have the links between a guest's two copies fail at one end, for a time: nothing passes, and nobody is told, as with a cable that is cut.
-Other guests' are not touched. Where another link works the guest stays protected; else it goes on without a replica, on either host, and is protected
-again once the link is good. A guest that was not created with --test asks first.`, &o, false,
+	cmd := p.mutation("link", "Inject a replication link failure", `Silently drops all traffic between a guest's primary and replica, like a cut cable. Other guests are not affected. A new
+fault replaces the previous one.
+
+If another link works, the guest stays protected. Otherwise it runs solo on either host until the fault is over and new
+connections are established. A fault on the primary is over early if the guest fails over.
+
+Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			f.Link = link.AllLinks
 			if which != "all" {
 				n, err := strconv.ParseUint(which, 10, 16)
 				if err != nil {
-					return nil, usagef("--link %s: a number, or all", which)
+					return nil, usagef("--link %s: expected a number or all", which)
 				}
 				f.Link = int(n)
 			}
 			f.Seconds = lasts.Seconds()
-			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "link", Link: &f, Copy: whose, DryRun: o.dryRun}, yes, "may be without a replica meanwhile")
+			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "link", Link: &f, Copy: whose, DryRun: o.dryRun}, yes, "may run without a replica during the fault")
 		})
 	fl := cmd.Flags()
-	fl.StringVar(&which, "link", "all", "the link's number, from 0 in the order of replication_addresses, or all")
-	fl.StringVar(&f.Kind, "kind", link.LinkCut, "cut: nothing passes")
-	fl.DurationVar(&lasts, "for", time.Minute, "when it is good again, at most an hour")
-	fl.StringVar(&whose, "host", "primary", "at whose end: primary or replica")
-	fl.BoolVar(&yes, "yes", false, "confirm without being asked that the guest may be without a replica")
+	fl.StringVar(&which, "link", "all", "link number, from 0 in the order of replication_addresses, or all")
+	fl.StringVar(&f.Kind, "kind", link.LinkCut, "fault type; only cut is supported")
+	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
+	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its replica")
 	return cmd
 }
 
@@ -162,9 +177,13 @@ func (p *program) faultProcessCommand() *cobra.Command {
 	f := link.ProcessFault{}
 	var lasts time.Duration
 	var whose string
-	cmd := p.mutation("process", "Have a guest's process fail", `Have the process that runs a guest, or holds its copy, fail on its host: it is killed, or stands still for a time.
-No other guest has a part in it. A protected guest goes on on the replica's host, and is protected again by itself. A guest without a
-replica starts again from its disk, or stands still meanwhile. A guest that was not created with --test asks first.`, &o, false,
+	cmd := p.mutation("process", "Inject a crash or hang of a guest's process", `Kills or stalls the primary or replica process. Other guests are not affected.
+
+If the primary fails, a protected guest fails over, and a stalled primary exits when it wakes up. If the replica fails,
+the guest runs solo. Protection is restored automatically. A guest without a replica boots again, or stalls for the
+duration of the hang.
+
+Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if f.Kind != link.ProcessKilled || cmd.Flags().Changed("for") {
 				f.Seconds = lasts.Seconds()
@@ -172,9 +191,9 @@ replica starts again from its disk, or stands still meanwhile. A guest that was 
 			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "process", Process: &f, Copy: whose, DryRun: o.dryRun}, yes, "loses its memory if it has no replica")
 		})
 	fl := cmd.Flags()
-	fl.StringVar(&f.Kind, "kind", link.ProcessKilled, "kill, or hang (it stands still)")
-	fl.DurationVar(&lasts, "for", 5*time.Second, "with --kind hang: when it goes on, at most a minute")
-	fl.StringVar(&whose, "host", "primary", "whose process: primary or replica")
-	fl.BoolVar(&yes, "yes", false, "confirm without being asked that the guest may lose its memory")
+	fl.StringVar(&f.Kind, "kind", link.ProcessKilled, "fault type: kill or hang")
+	fl.DurationVar(&lasts, "for", 5*time.Second, "with --kind hang: duration of the hang, at most 1m")
+	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its memory")
 	return cmd
 }

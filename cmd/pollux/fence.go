@@ -12,16 +12,16 @@ import (
 )
 
 func (p *program) fenceCommand() *cobra.Command {
-	return commandGroup("fence", "Look at and try what powers off a lost host", "",
+	return commandGroup("fence", "Inspect and test fencing (STONITH)", "",
 		p.fenceStatusCommand(), p.fenceTestCommand())
 }
 
 func (p *program) fenceStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Tell what this host can fence, what it has fenced, and who is kept out",
-		Long: `Tell what the asked host can fence, what became of its last fencings, whether the kernel's watchdog is armed,
-and which hosts the cluster keeps out. No device is asked; see pollux fence test.`,
+		Short: "Show fence devices, recent fencing and quarantined hosts",
+		Long: `Shows which hosts this host can fence, the results of its last fencing operations, whether the kernel watchdog is armed,
+and which hosts are quarantined. It does not contact the devices; use "pollux fence test" for that.`,
 		Args: cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			f, err := p.client().Fencing(ctx)
@@ -37,7 +37,7 @@ func fenceText(w io.Writer, f *console.Fencing) {
 	case dog.Device == "":
 		fmt.Fprintln(w, "watchdog: none")
 	case dog.Error != "":
-		fmt.Fprintf(w, "watchdog: %s can't be used: %s\n", dog.Device, dog.Error)
+		fmt.Fprintf(w, "watchdog: %s is unusable: %s\n", dog.Device, dog.Error)
 	default:
 		fmt.Fprintf(w, "watchdog: %s %s, %s\n", dog.Device, map[bool]string{true: "armed", false: "not armed"}[dog.Armed], dash(dog.Identity))
 	}
@@ -55,7 +55,7 @@ func fenceText(w io.Writer, f *console.Fencing) {
 		fmt.Fprintln(w)
 		table(w, rows)
 	}
-	rows = [][]string{{"KEPT OUT", "WHY", "BY", "REASON"}}
+	rows = [][]string{{"QUARANTINED", "KIND", "BY", "REASON"}}
 	for _, o := range f.KeptOut {
 		rows = append(rows, []string{o.Host, string(o.Kind), o.By, o.Reason})
 	}
@@ -73,13 +73,13 @@ func (p *program) fenceTestCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "test [HOST]",
-		Short: "Ask fence devices for the power of their hosts",
-		Long: `Ask the fence device of HOST, or all that the asked host has, for their hosts' power. This changes nothing, and
-fails where a device does not answer.
+		Short: "Test fence devices, or power off a host",
+		Long: `Queries the power state from the fence device of HOST, or from all devices configured on this host. This changes
+nothing. The exit code is 1 if a device does not respond.
 
-With --off HOST is powered off, and it is done once the device has confirmed it. That is refused while the cluster
-counts on the host: as a primary or as a replica that may take over. --even-primary overrides this, for a host that
-can't be reached and whose guests are to be started elsewhere (pollux guest start --accept-loss --host-off).`,
+With --off, it powers off HOST and waits for the device to confirm. This is refused while the host has a primary or a
+replica that could take over. Use --even-primary for an unreachable host whose guests you will start elsewhere with
+--accept-loss and --host-off of "pollux guest start".`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), fenceTestTime)
@@ -87,12 +87,12 @@ can't be reached and whose guests are to be started elsewhere (pollux guest star
 			r.Operator = operator()
 			switch {
 			case r.Off && len(args) == 0:
-				return usagef("--off needs the host's name")
+				return usagef("--off requires a host name")
 			case r.EvenPrimary && !r.Off:
-				return usagef("--even-primary belongs to --off")
+				return usagef("--even-primary requires --off")
 			case r.Off:
 				var err error
-				if r.Confirm, err = confirm(cmd, yes || r.DryRun, "host", args[0], "This cuts the power of host "+args[0]); err != nil {
+				if r.Confirm, err = confirm(cmd, yes || r.DryRun, "host", args[0], "This powers off host "+args[0]); err != nil {
 					return err
 				}
 			}
@@ -125,10 +125,10 @@ can't be reached and whose guests are to be started elsewhere (pollux guest star
 			return failed
 		},
 	}
-	cmd.Flags().BoolVar(&r.Off, "off", false, "power the host off, and see that it is")
-	cmd.Flags().BoolVar(&r.EvenPrimary, "even-primary", false, "with --off: even a host that the cluster counts on")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "with --off: ask the device alone")
+	cmd.Flags().BoolVar(&r.Off, "off", false, "power off the host and verify that it is off")
+	cmd.Flags().BoolVar(&r.EvenPrimary, "even-primary", false, "with --off: proceed even if guests depend on the host")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "with --off: only query the device")
 	return p.withOutput(cmd)
 }
 
@@ -142,7 +142,7 @@ func (p *program) fenceable(ctx context.Context, args []string) ([]string, error
 		return nil, err
 	}
 	if len(f.Devices) == 0 {
-		return nil, console.Errorf(console.CodeRefused, "the host that was asked has no fence device in its configuration (fencing.hosts)")
+		return nil, console.Errorf(console.CodeRefused, "no fence device is configured on this host (fencing.hosts)")
 	}
 	var hosts []string
 	for _, d := range f.Devices {
@@ -154,15 +154,15 @@ func (p *program) fenceable(ctx context.Context, args []string) ([]string, error
 func (p *program) memberResetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset NAME",
-		Short: "Let a host that is kept out in again",
-		Long: `Let a host in again that the cluster keeps out: because it has lost guests by faults again and again, or because
-the host that was fencing it has died over it. Find out first what was wrong with it.`,
+		Short: "Release a host from quarantine",
+		Long: `A host is quarantined after repeated guest failures, or when the host that was fencing it failed during the operation.
+Find and fix the cause before you release it.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			out, err := p.client().ResetMember(ctx, args[0], console.ResetMemberRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, out, err, func(w io.Writer) {
 				for _, o := range out {
-					fmt.Fprintf(w, "%s%s is not kept out for %s any more\n", map[bool]string{true: "would be done: "}[isDryRun(cmd)], o.Host, o.Kind)
+					fmt.Fprintf(w, "%s%s released from quarantine (%s)\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], o.Host, o.Kind)
 				}
 			})
 		}),

@@ -15,24 +15,23 @@ import (
 )
 
 func (p *program) guestCommand() *cobra.Command {
-	cmd := commandGroup("guest", "Create, run and look at guests", "")
-	cmd.AddCommand(p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
-	cmd.AddCommand(p.guestShowCommand(), p.guestExportCommand())
-	cmd.AddCommand(p.guestTagCommand(), p.guestUntagCommand(), p.guestNoteCommand())
-	cmd.AddCommand(p.guestScreenCommand(), p.guestScreenshotCommand(), p.guestKeysCommand())
-	cmd.AddCommand(
-		p.guestCreateCommand(), p.guestImportCommand(), p.guestStartCommand(), p.guestStopCommand(), p.guestDeleteCommand(),
-		p.guestResetCommand(), p.guestDumpCommand(), p.guestBackupCommand(), p.guestAgentCommand(), p.guestConsoleCommand(), p.guestBalloonCommand(),
-		p.guestListCommand(), p.guestStatusCommand(), p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestCPUCommand(), p.guestCDROMCommand(),
-		p.guestSetCommand(), p.guestObjectiveCommand(), p.guestHostsCommand(),
-		p.guestDrillCommand(),
-		p.guestRenewCommand(),
-		p.guestPlacementCommand(),
-	)
-	cmd.AddCommand(p.guestRestoreCommand(), p.guestRestorePointsCommand(), p.guestCloneCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
+	cmd := commandGroup("guest", "Create and manage guests (virtual machines)", "")
+	addGroup(cmd, "Inspect", p.guestListCommand(), p.guestShowCommand(), p.guestStatusCommand())
+	addGroup(cmd, "Create and delete", p.guestCreateCommand(), p.guestImportCommand(), p.guestCloneCommand(), p.guestDeleteCommand())
+	addGroup(cmd, "Power", p.guestStartCommand(), p.guestStopCommand(), p.guestResetCommand(),
+		p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
+	addGroup(cmd, "Protection and placement", p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestDrillCommand(),
+		p.guestHostsCommand(), p.guestPlacementCommand(), p.guestRenewCommand())
+	addGroup(cmd, "Backups and snapshots", p.guestBackupCommand(), p.guestExportCommand(), p.guestRestoreCommand(),
+		p.guestRestorePointsCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
+	addGroup(cmd, "Access and diagnostics", p.guestConsoleCommand(), p.guestScreenCommand(), p.guestScreenshotCommand(),
+		p.guestKeysCommand(), p.guestAgentCommand(), p.guestDumpCommand())
+	addGroup(cmd, "Hardware", p.guestSetCommand(), p.guestCPUCommand(), p.guestCDROMCommand(), p.guestBalloonCommand())
+	settings := []*cobra.Command{p.guestObjectiveCommand(), p.guestTagCommand(), p.guestUntagCommand(), p.guestNoteCommand()}
 	for _, s := range api.Settings {
-		cmd.AddCommand(p.guestSettingCommand(s))
+		settings = append(settings, p.guestSettingCommand(s))
 	}
+	addGroup(cmd, "Settings", settings...)
 	return cmd
 }
 
@@ -46,8 +45,8 @@ type order struct {
 func (o *order) flags(cmd *cobra.Command, waits bool) {
 	dryRunFlag(cmd.Flags(), &o.dryRun)
 	if waits {
-		cmd.Flags().DurationVar(&o.wait, "wait", 0, "how long to wait for the outcome (0: the daemon's default)")
-		cmd.Flags().BoolVar(&o.noWait, "no-wait", false, "give the order and don't wait for its outcome")
+		cmd.Flags().DurationVar(&o.wait, "wait", 0, "timeout for waiting for the result (0: the daemon's default)")
+		cmd.Flags().BoolVar(&o.noWait, "no-wait", false, "return without waiting for the result (asynchronous)")
 	}
 }
 
@@ -75,11 +74,11 @@ func (p *program) mutation(use, short, long string, o *order, waits bool, do fun
 			return p.write(cmd.OutOrStdout(), g, func(w io.Writer) {
 				switch {
 				case o.dryRun && cmd.Name() == "create":
-					fmt.Fprintf(w, "would be done: guest %s: create, on %s\n", g.Name, strings.Join(g.Spec.Hosts, ", "))
+					fmt.Fprintf(w, "dry run: guest %s: create, on %s\n", g.Name, strings.Join(g.Spec.Hosts, ", "))
 				case o.dryRun: // nothing has changed: the guest's state says nothing of the order
-					fmt.Fprintf(w, "would be done: guest %s: %s; now it is %s\n", g.Name, cmd.Name(), strings.TrimPrefix(describeGuest(g), "guest "+g.Name+": "))
+					fmt.Fprintf(w, "dry run: guest %s: %s; currently %s\n", g.Name, cmd.Name(), strings.TrimPrefix(describeGuest(g), "guest "+g.Name+": "))
 				case cmd.Name() == "delete":
-					fmt.Fprintf(w, "guest %s is deleted; each host keeps its disks in deleted/, in its state_dir\n", g.Name)
+					fmt.Fprintf(w, "guest %s deleted; its disks are kept in deleted/ in each host's state_dir\n", g.Name)
 				default:
 					fmt.Fprintln(w, describeGuest(g))
 				}
@@ -125,24 +124,26 @@ func (p *program) guestStartCommand() *cobra.Command {
 	var o order
 	var r console.StartRequest
 	var yes bool
-	cmd := p.mutation("start", "Start a guest", `Start a stopped guest, or resume a suspended one.
+	cmd := p.mutation("start", "Start a guest", `Powers on and boots a stopped guest, or resumes a suspended one. If the guest cannot start, the command reports why and
+exits with code 6 after a few seconds, or after --wait. The request stays in effect, and the guest starts once the cause
+is fixed.
 
-A disk copy that is not known to be current starts only with --accept-loss, which says in your words
-what loss you accept; this goes into the event log. So does --host-off: your word that a host is
-powered off which might otherwise still run the guest.`, &o, true,
+Starting from a disk copy that may be out of date requires --accept-loss, with a description of the data loss you
+accept. Use --host-off to attest that a host that might still run the guest is powered off. Both are recorded in the
+event log.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			r.Wait, r.DryRun, r.Operator = o.waiting(), o.dryRun, operator()
 			if r.Host != "" && r.AcceptLoss == "" {
-				return nil, usagef("--host names the disk copy to start from and needs --accept-loss; without it the current copy is used")
+				return nil, usagef("--host selects the disk copy to start from and requires --accept-loss; omit it to use the current disk copy")
 			}
 			if r.AcceptInconsistent && r.AcceptLoss == "" {
-				return nil, usagef("--accept-inconsistent needs --accept-loss")
+				return nil, usagef("--accept-inconsistent requires --accept-loss")
 			}
 			if r.AcceptLoss != "" || len(r.HostsOff) > 0 {
 				var err error
 				danger := "This starts the guest from a disk copy that may lack acknowledged writes"
 				if r.AcceptLoss == "" {
-					danger = "If one of these hosts still runs the guest, there will be two of it"
+					danger = "If one of these hosts still runs the guest, two instances will be running"
 				}
 				if r.Confirm, err = confirm(cmd, yes || o.dryRun, "guest", name, danger); err != nil {
 					return nil, err
@@ -150,11 +151,11 @@ powered off which might otherwise still run the guest.`, &o, true,
 			}
 			return p.client().Start(ctx, name, r)
 		})
-	cmd.Flags().StringVar(&r.AcceptLoss, "accept-loss", "", "start from a copy that is not known to be current; says what loss is accepted")
-	cmd.Flags().BoolVar(&r.AcceptInconsistent, "accept-inconsistent", false, "with --accept-loss: even from a copy whose blocks are of different moments")
-	cmd.Flags().StringVar(&r.Host, "host", "", "with --accept-loss: the host whose copy is used")
-	cmd.Flags().StringSliceVar(&r.HostsOff, "host-off", nil, "your word that this host is powered off")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().StringVar(&r.AcceptLoss, "accept-loss", "", "start from a disk copy that may be out of date; the value describes the accepted data loss")
+	cmd.Flags().BoolVar(&r.AcceptInconsistent, "accept-inconsistent", false, "with --accept-loss: allow an inconsistent disk copy")
+	cmd.Flags().StringVar(&r.Host, "host", "", "with --accept-loss: host whose disk copy to use")
+	cmd.Flags().StringSliceVar(&r.HostsOff, "host-off", nil, "attest that this host is powered off")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
@@ -163,50 +164,53 @@ func (p *program) guestStopCommand() *cobra.Command {
 	var r console.StopRequest
 	var timeout time.Duration
 	var yes bool
-	cmd := p.mutation("stop", "Stop a guest: the power button, then force", `Press the guest's power button and wait until it is off. After --timeout it is forced.
+	cmd := p.mutation("stop", "Shut down or power off a guest", `Presses the guest's power button and waits for it to halt. After --timeout the guest is forced off; the exit code is
+still 0, and "pollux guest status" reports the forced stop until the next start. A guest kept after a crash stops
+immediately.
 
-Without --timeout the guest has its own time (--stop-timeout), or that of its host's configuration. Where neither says
-how long, a guest that is visibly at work after 3 minutes is left to it, as one that installs updates. The command then
-ends with exit code 6 and says so, and the guest goes on shutting down.`, &o, true,
+Without --timeout, the guest's stop-timeout setting or the host's configuration applies. If neither is set, a guest that
+is still busy after 3 minutes, for example installing updates, is not forced off. The command then exits with code 6
+while the shutdown continues.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			r.Wait, r.DryRun, r.Operator, r.TimeoutSeconds = o.waiting(), o.dryRun, operator(), timeout.Seconds()
 			if r.Force {
-				if _, err := confirm(cmd, yes || o.dryRun, "guest", name, "This is pulling the guest's plug"); err != nil {
+				if _, err := confirm(cmd, yes || o.dryRun, "guest", name, "This powers off the guest without a shutdown"); err != nil {
 					return nil, err
 				}
 			}
 			return p.client().Stop(ctx, name, r)
 		})
-	cmd.Flags().BoolVar(&r.Force, "force", false, "at once, as by pulling the plug")
-	cmd.Flags().DurationVar(&timeout, "timeout", 0, "from the power button to force (0: the daemon's default)")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&r.Force, "force", false, "kill the guest immediately (hard power-off)")
+	cmd.Flags().DurationVar(&timeout, "timeout", 0, "time allowed for this shutdown before the guest is forced off (0: the daemon's default)")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
 func (p *program) guestDeleteCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("delete", "Forget a stopped guest", `Forget a stopped guest. Its disks are moved aside on each host, not erased. The memory of a suspended guest is erased.`, &o, false,
+	cmd := p.mutation("delete", "Delete a stopped guest", `Its disks are moved to deleted/ on each host, not erased. The saved memory of a suspended guest is erased.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			typed, err := confirm(cmd, yes || o.dryRun, "guest", name, "This takes the guest out of the cluster")
+			typed, err := confirm(cmd, yes || o.dryRun, "guest", name, "This deletes the guest from the cluster")
 			if err != nil {
 				return nil, err
 			}
 			return p.client().Delete(ctx, name, console.DeleteRequest{Confirm: typed, Operator: operator(), DryRun: o.dryRun})
 		})
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
 func (p *program) guestSwitchoverCommand() *cobra.Command {
 	var o order
 	var drill string
-	cmd := p.mutation("switchover", "Exchange the roles of primary and replica", `Let the replica become the primary and the primary the replica. The guest stays protected throughout.
+	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest stays protected
+throughout.
 
-With HOST, the guest is to run there: nothing is done if it does already, and a host that does not hold its replica is refused.`, &o, true,
+If HOST is specified, it must hold the replica. Nothing happens if the guest already runs there.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if cmd.Flags().Changed("drill") && strings.TrimSpace(drill) == "" {
-				return nil, usagef(`--drill: say which test it is, like "quarterly test, ticket 4711"`)
+				return nil, usagef(`--drill: describe the test, e.g. "quarterly test, ticket 4711"`)
 			}
 			if to := cmd.Flags().Arg(1); to != "" {
 				g, err := p.client().Guest(ctx, name)
@@ -220,13 +224,13 @@ With HOST, the guest is to run there: nothing is done if it does already, and a 
 			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Drill: drill, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
 	cmd.Use = "switchover NAME [HOST]"
-	cmd.Flags().StringVar(&drill, "drill", "", `it is a test, which "pollux evidence" lists with these words`)
+	cmd.Flags().StringVar(&drill, "drill", "", `record the switchover as a test with this description, for "pollux evidence"`)
 	return cmd
 }
 
 func (p *program) guestProtectCommand() *cobra.Command {
 	var o order
-	return p.mutation("protect", "Give a guest a replica, and wait until it is protected", "", &o, true,
+	return p.mutation("protect", "Create a replica and wait until the guest is protected", "", &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			return p.client().Protect(ctx, name, console.ProtectRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
@@ -236,7 +240,7 @@ func (p *program) guestListCommand() *cobra.Command {
 	var tag string
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the guests",
+		Short: "List guests (VMs)",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			guests, err := p.client().Guests(ctx)
@@ -249,14 +253,14 @@ func (p *program) guestListCommand() *cobra.Command {
 			return p.write(cmd.OutOrStdout(), guests, func(w io.Writer) { guestTable(w, guests) })
 		}),
 	}
-	cmd.Flags().StringVar(&tag, "tag", "", "only the guests with this tag")
+	cmd.Flags().StringVar(&tag, "tag", "", "filter by tag")
 	return p.withOutput(cmd)
 }
 
 func (p *program) guestStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "status NAME",
-		Short:             "Tell all about one guest",
+		Short:             "Show a guest's configuration, state and statistics",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {

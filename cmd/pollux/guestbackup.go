@@ -33,17 +33,17 @@ func (p *program) guestBackupCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "backup NAME --to DIRECTORY",
-		Short: "Copy the disks of a guest as of one moment",
-		Long: `Copy the disks of a running or stopped guest into new files in a directory of one of its hosts, all as of the same moment. If the
-guest agent answers, it freezes the file systems; otherwise the files hold what a power failure would have left. It is done where the
-guest does not run, if it has a replica. DIRECTORY is an absolute path there, and must exist.
+		Short: "Back up a guest's disks",
+		Long: `Creates a point-in-time backup of all disks of a running or stopped guest. If the guest agent responds, it freezes the
+file systems; otherwise the backup is crash-consistent. The backup runs on the replica's host if there is one. DIRECTORY
+is an absolute path that must exist on that host.
 
-The first backup in a directory has the whole disks (NAME-disk0.1.qcow2 and so on), and each further one what has changed since
-the one before. "pollux disk check DIRECTORY" reads them back. Without --to, "pollux guest backup NAME DIRECTORY" writes the whole
-disks as raw files (NAME-disk0.raw and so on).`,
+The first backup in a directory is a full backup (NAME-disk0.1.qcow2 and so on), and later ones are incremental. Verify
+them with "pollux disk check DIRECTORY". Without --to, "pollux guest backup NAME DIRECTORY" writes a full backup as raw
+files (NAME-disk0.raw and so on).`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if series := cmd.Flags().Changed("to"); series && len(args) != 1 || !series && len(args) != 2 {
-				return usagef("give the guest's name and --to DIRECTORY, or the name and a directory for raw files")
+				return usagef("specify the guest name and --to DIRECTORY, or the name and a directory for raw files")
 			}
 			return nil
 		},
@@ -71,7 +71,7 @@ disks as raw files (NAME-disk0.raw and so on).`,
 			} else if !r.DryRun {
 				switch b, err := p.backedUp(ctx, name, begun.Host, r.Directory); {
 				case ctx.Err() != nil:
-					return &exitError{exitTimeout, fmt.Errorf("the backup is not done yet, and goes on: `pollux guest status %s -o json` shows it", plain.Shell(name))}
+					return &exitError{exitTimeout, fmt.Errorf("the backup is still running: see `pollux guest status %s -o json`", plain.Shell(name))}
 				case err != nil:
 					return err
 				case b.Error != "":
@@ -89,11 +89,11 @@ disks as raw files (NAME-disk0.raw and so on).`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "the directory of a series of backups, of which this is the next")
-	cmd.Flags().StringVar(&r.Host, "host", "", "whose copy is used, and where the files are made: one of the guest's hosts")
-	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "don't freeze the guest's file systems")
+	cmd.Flags().StringVar(&to, "to", "", "target directory, the storage of the backup chain")
+	cmd.Flags().StringVar(&r.Host, "host", "", "host of the guest that reads its disk copy and writes the files")
+	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
 	dryRunFlag(cmd.Flags(), &r.DryRun)
-	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the files")
+	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the backup")
 	return p.withOutput(cmd)
 }
 
@@ -107,12 +107,12 @@ func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.
 		}
 		g, err := p.client().Guest(ctx, guest)
 		if err == nil {
-			err = fmt.Errorf("%s tells of no process of the guest", host)
+			err = fmt.Errorf("%s reports no process for the guest", host)
 			if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host && p.Status != nil }); i >= 0 {
 				b := g.Processes[i].Status.BackupInto(dir)
 				switch {
 				case b == nil:
-					return nil, fmt.Errorf("the guest's process on %s has ended before the backup was done: give the order again", host)
+					return nil, fmt.Errorf("the guest's process on %s exited before the backup completed: run the command again", host)
 				case b.Done:
 					return b, nil
 				}
@@ -124,7 +124,7 @@ func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.
 			return nil, err
 		}
 		if time.Since(heard) > backupSilence {
-			return nil, fmt.Errorf("nothing was heard of the backup on %s for %v: if the guest's process there has ended, give the order again: %w", host, backupSilence, err)
+			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupSilence, err)
 		}
 	}
 }

@@ -36,8 +36,8 @@ func TestABackupIsWaitedFor(t *testing.T) {
 		"whole":    {false, []*console.Guest{nil, silent, tells(&link.Backup{}), tells(&link.Backup{Done: true})}, time.Minute, exitDone, "guest ehr: backed up to b:/backup/today"},
 		"series":   {true, []*console.Guest{tells(&link.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
 		"failed":   {false, []*console.Guest{tells(&link.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
-		"replaced": {false, []*console.Guest{tells(nil)}, time.Minute, exitFailed, "has ended before the backup was done"},
-		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "nothing was heard of the backup on b"},
+		"replaced": {false, []*console.Guest{tells(nil)}, time.Minute, exitFailed, "exited before the backup completed"},
+		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "no backup status from b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			backupSilence = c.silence

@@ -42,10 +42,10 @@ func (c *guestChanges) register(f *pflag.FlagSet) {
 	f.VarPF(&c.objective, "unprotected-max", "", objectiveHelp).DefValue = ""
 	f.StringSliceVar(&c.addTags, "add-tag", nil, "tags to add")
 	f.StringSliceVar(&c.removeTags, "remove-tag", nil, "tags to remove")
-	f.StringVar(&c.note, "note", "", `the guest's note, which every user can read; "" removes it`)
-	f.BoolVar(&c.pool, "pool", false, "have the cluster choose its hosts; --pool=false fixes them as they are")
-	f.StringSliceVar(&c.hosts, "hosts", nil, `hosts that may hold a copy, the preferred one first, as with "pollux guest hosts"`)
-	f.BoolVar(&c.yes, "yes", false, "with --hosts: confirm without being asked")
+	f.StringVar(&c.note, "note", "", `description of the guest, visible to all users; "" removes it`)
+	f.BoolVar(&c.pool, "pool", false, "let the cluster choose the hosts; --pool=false pins the current hosts")
+	f.StringSliceVar(&c.hosts, "hosts", nil, `hosts for the guest and its replica, preferred host first; see "pollux guest hosts"`)
+	f.BoolVar(&c.yes, "yes", false, "with --hosts: do not prompt for confirmation")
 }
 
 // changeStep is one request of `guest set`.
@@ -68,15 +68,15 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 	case badCPU != nil:
 		return nil, usagef("--cpu: %w", badCPU)
 	case given("cdrom-bus") && !given("cdrom"):
-		return nil, usagef("--cdrom-bus needs --cdrom, with a file or none")
+		return nil, usagef("--cdrom-bus requires --cdrom, with a file or none")
 	case given("switch-control") && (given("add-net") || given("remove-net")): // each step is checked against the guest as it is now
-		return nil, usagef("--switch-control applies to the existing network cards: add or remove cards in a separate command")
+		return nil, usagef("--switch-control applies to the existing NICs: add or remove NICs in a separate command")
 	case !utf8.ValidString(c.note):
-		return nil, usagef("the note is not in UTF-8")
+		return nil, usagef("the note is not valid UTF-8")
 	case given("hosts") && (c.pool || ruled), given("pool") && !c.pool && ruled:
-		return nil, usagef("--hosts and --pool=false fix the guest's hosts, and go with none of --pool, --among, --label, --apart and --rooms")
+		return nil, usagef("--hosts and --pool=false pin the guest's hosts and cannot be combined with --pool, --among, --label, --apart or --rooms")
 	case ruled && !c.pool && current().Pool == nil:
-		return nil, cmp.Or(lookup, usagef("the guest has fixed hosts: add --pool to give it a rule"))
+		return nil, cmp.Or(lookup, usagef("the guest has fixed hosts: add --pool to set a placement rule"))
 	}
 	add := func(wanted bool, name string, send func(bool) (*console.Guest, error)) {
 		if wanted {
@@ -120,7 +120,7 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 		return client.SetHosts(ctx, name, console.SetHostsRequest{Hosts: c.hosts, Wait: c.waiting(), Operator: operator(), DryRun: dry})
 	})
 	if len(steps) == 0 {
-		return nil, usagef("say what is to change: --disk-size, --memory, --cpus or another option")
+		return nil, usagef("nothing to change: specify --disk-size, --memory, --cpus or another flag")
 	}
 	return steps, lookup
 }

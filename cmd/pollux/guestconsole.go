@@ -26,10 +26,10 @@ const (
 func (p *program) guestConsoleCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "console NAME",
-		Short: "Show a guest's serial console, and type there",
-		Long: `Show a guest's serial console, and pass on what is typed. On a terminal all keys go to the guest; Ctrl-] or Ctrl-A x leaves the
-console, and Ctrl-A Ctrl-A sends one Ctrl-A. It goes on when the guest moves to its other host. The event log has who types.`,
-		Example:           "  pollux guest console ehr",
+		Short: "Connect to a guest's serial console",
+		Long: `On a terminal, all keys go to the guest. Press Ctrl-] or Ctrl-A x to disconnect, and Ctrl-A Ctrl-A to send Ctrl-A. The
+connection works from any member and survives failovers and switchovers. It requires the operator or administrator role,
+and the event log records who typed.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -41,7 +41,7 @@ console, and Ctrl-A Ctrl-A sends one Ctrl-A. It goes on when the guest moves to 
 			if at.Next == "" {
 				return notFollowed(at.Host)
 			}
-			t, err := openTerminal(os.Stdin, os.Stdout, false, "leaves the console")
+			t, err := openTerminal(os.Stdin, os.Stdout, false, "disconnects")
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ console, and Ctrl-A Ctrl-A sends one Ctrl-A. It goes on when the guest moves to 
 			defer in.Close()
 			go passKeys(ctx, in, func(text string) {
 				if err := c.TypeOnConsole(ctx, name, console.TypeRequest{Text: text, Operator: operator()}); err != nil && ctx.Err() == nil {
-					t.print(fmt.Appendf(nil, "\r\npollux: what you typed last may not have arrived: %s\r\n", plain.Text(err.Error())))
+					t.print(fmt.Appendf(nil, "\r\npollux: your last input may not have been delivered: %s\r\n", plain.Text(err.Error())))
 				}
 			})
 			t.print([]byte(at.Text))
@@ -70,7 +70,7 @@ console, and Ctrl-A Ctrl-A sends one Ctrl-A. It goes on when the guest moves to 
 
 // Until level 2: members may tell all of a console each time.
 func notFollowed(host string) error {
-	return fmt.Errorf("%s, where the guest runs, has an earlier version, whose consoles can't be followed: upgrade it first", host)
+	return fmt.Errorf("the guest runs on %s, whose older version cannot stream the serial console: upgrade it first", host)
 }
 
 // follow prints what a guest writes until ctx ends.

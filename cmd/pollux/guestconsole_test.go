@@ -58,7 +58,7 @@ func TestAConsoleOfAnEarlierVersionIsNotRepeated(t *testing.T) {
 	go func() { _ = s.Serve(l) }()
 	defer s.Close()
 	err = follow(t.Context(), console.NewClient(socket), "g", &console.GuestConsole{Next: "a/1"}, func(b []byte) { t.Errorf("shown: %q", b) })
-	if err == nil || !strings.Contains(err.Error(), "b, where the guest runs, has an earlier version") {
+	if err == nil || !strings.Contains(err.Error(), "the guest runs on b, whose older version") {
 		t.Error(err)
 	}
 }

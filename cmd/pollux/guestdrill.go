@@ -42,18 +42,18 @@ func (p *program) guestDrillCommand() *cobra.Command {
 	var o drillOptions
 	cmd := &cobra.Command{
 		Use:   "drill NAME --address IP/PREFIX --probe PROBE",
-		Short: "Try whether a guest's replica would answer, without a takeover",
-		Long: `Run a fork of the guest's replica on a network that leads nowhere, try probes against it, and drop it. The guest stays
-protected, and nothing that the fork does reaches it or its clients. A takeover goes first, and breaks the drill off.
+		Short: "Test a guest's replica without a failover",
+		Long: `Runs a fork of the replica on an isolated network, probes it, and discards it. The guest stays protected, and the fork
+cannot affect it or its clients. A real failover aborts the drill.
 
-A probe is ` + drill.ProbeForms + `. A command is one that the host of the replica
-has under [drills.commands] in its configuration. Without --address and --probe the drill is like those of the guest's
-plan, or else like its last one. With --schedule it is not run now, but at these times.
+A probe is ` + drill.ProbeForms + `. Commands must be defined under [drills.commands] in the configuration of the replica's host. Without
+--address and --probe, the settings of the scheduled drill, or else of the last drill, are used. With --schedule, drills
+run at those times instead of now.
 
-With --compare a second fork follows the probes. It gets the frames that the running guest gets, and the report says for
-how long both have answered the same. A difference does not fail the drill.
+With --compare, a second fork then receives the same frames as the running guest, and the report shows how long their
+responses matched. A difference does not fail the drill.
 
-The exit code is 0 if the drill has passed, 12 if it has failed, and 13 if it was broken off.`,
+The exit code is 0 if the drill passed, 12 if it failed, and 13 if it was aborted.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -70,16 +70,16 @@ The exit code is 0 if the drill has passed, 12 if it has failed, and 13 if it wa
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.given.Address, "address", "", "the guest's IPv4 address with its network, like 10.0.0.5/24")
-	f.StringArrayVar(&o.given.Probes, "probe", nil, "what has to answer; may be repeated")
-	f.IntVar(&o.given.Card, "card", 0, "the number of the network card that has the address")
-	f.StringVar(&o.given.From, "from", "", "the address in that network from which probes come (its first one)")
-	f.DurationVar(&o.timeout, "timeout", drill.DefaultTimeout, "how long the drill may take")
-	f.StringVar(&o.room, "room", "", "how much the guest, and the fork, may write meanwhile (a quarter of its memory, at least 256M)")
-	f.DurationVar(&o.compare, "compare", 0, "for how long the answers of a fork are compared with the guest's, like 30s (0: not at all)")
-	f.StringVar(&o.schedule, "schedule", "", "when drills are run from now on: "+schedule.Forms+`; "`+noSchedule+`": no more`)
-	f.StringVar(&o.zone, "zone", "", "time zone of --schedule, like Europe/Berlin (this machine's)")
-	f.BoolVar(&o.stop, "stop", false, "break off the drill that is under way")
+	f.StringVar(&o.given.Address, "address", "", "the guest's IPv4 address and prefix length, e.g. 10.0.0.5/24")
+	f.StringArrayVar(&o.given.Probes, "probe", nil, "probe that must succeed; repeatable")
+	f.IntVar(&o.given.Card, "card", 0, "number of the NIC that has the address")
+	f.StringVar(&o.given.From, "from", "", "source address of the probes (default: the network's first address)")
+	f.DurationVar(&o.timeout, "timeout", drill.DefaultTimeout, "time limit for the drill")
+	f.StringVar(&o.room, "room", "", "buffer for writes by the guest and the fork during the drill (default: a quarter of guest memory, at least 256M)")
+	f.DurationVar(&o.compare, "compare", 0, "how long to compare a fork's responses with the guest's, e.g. 30s (0: skip)")
+	f.StringVar(&o.schedule, "schedule", "", `run drills on this schedule: `+schedule.Forms+`; "`+noSchedule+`" removes the schedule`)
+	f.StringVar(&o.zone, "zone", "", "time zone for --schedule, e.g. Europe/Berlin (default: local)")
+	f.BoolVar(&o.stop, "stop", false, "abort the running drill")
 	dryRunFlag(f, &o.dryRun)
 	return p.withOutput(cmd)
 }
@@ -89,17 +89,17 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch described := slices.ContainsFunc(drillFlags, changed); {
 	case o.stop && (described || changed("schedule")), o.schedule == noSchedule && described:
-		return usagef("--stop and --schedule %s go with no option that describes a drill", noSchedule)
+		return usagef("--stop and --schedule %s cannot be combined with other drill flags", noSchedule)
 	case changed("schedule") && o.schedule == "":
-		return usagef("--schedule is %s, or %q", schedule.Forms, noSchedule)
+		return usagef("--schedule must be %s, or %q", schedule.Forms, noSchedule)
 	case changed("zone") && !changed("schedule"):
-		return usagef("--zone goes with --schedule")
+		return usagef("--zone requires --schedule")
 	case changed("address") != changed("probe"):
-		return usagef("give both --address and --probe")
+		return usagef("specify both --address and --probe")
 	case o.timeout < time.Second:
-		return usagef("--timeout is at least 1s")
+		return usagef("--timeout must be at least 1s")
 	case o.compare != 0 && o.compare < time.Second:
-		return usagef("--compare is at least 1s, or 0")
+		return usagef("--compare must be 0 or at least 1s")
 	}
 	o.given.CompareSeconds = int64(o.compare / time.Second)
 	if changed("timeout") {
@@ -108,7 +108,7 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 	if changed("room") {
 		n, err := parseBytes(o.room)
 		if err != nil || n == 0 {
-			return usagef("--room: give a size like 256M or 1G")
+			return usagef("--room: expected a size such as 256M or 1G")
 		}
 		o.given.RoomBytes = int64(min(n, math.MaxInt64))
 	}
@@ -126,7 +126,7 @@ func (p *program) describeDrill(ctx context.Context, cmd *cobra.Command, name st
 	}
 	d := g.Drill.Usual()
 	if len(d.Probes) == 0 {
-		return d, usagef("the guest has had no drill yet: give --address and --probe")
+		return d, usagef("the guest has no previous drill: specify --address and --probe")
 	}
 	d.From, d.TimeoutSeconds, d.RoomBytes = cmp.Or(o.given.From, d.From), cmp.Or(o.given.TimeoutSeconds, d.TimeoutSeconds), cmp.Or(o.given.RoomBytes, d.RoomBytes)
 	if cmd.Flags().Changed("card") {
@@ -150,7 +150,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 		return err
 	}
 	if o.dryRun {
-		return p.write(cmd.OutOrStdout(), begun, func(w io.Writer) { fmt.Fprintf(w, "would be done: guest %s: a drill on %s\n", name, begun.Host) })
+		return p.write(cmd.OutOrStdout(), begun, func(w io.Writer) { fmt.Fprintf(w, "dry run: guest %s: drill on %s\n", name, begun.Host) })
 	}
 	r, err := p.drilled(cmd.Context(), name, begun.ID, cmd.ErrOrStderr())
 	if err != nil {
@@ -162,7 +162,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 			fmt.Fprintf(w, "  %s succeeded after %.3f s\n", r.Request.Probes[i], seconds)
 		}
 		if r.Said != "" {
-			fmt.Fprintln(w, "  the command said:", r.Said)
+			fmt.Fprintln(w, "  command output:", r.Said)
 		}
 		if c := r.Compared(); c != nil {
 			fmt.Fprintln(w, " ", c.Words())
@@ -196,17 +196,17 @@ func (p *program) drilled(ctx context.Context, name, id string, progress io.Writ
 		case slices.Contains([]int{exitNoSuchGuest, exitForbidden}, exitCode(err)):
 			return nil, err
 		case time.Since(heard) > drillSilence:
-			return nil, &exitError{exitUnknown, errors.Join(fmt.Errorf("nothing was heard of the drill for %v: the event log of its host has the outcome", drillSilence), err)}
+			return nil, &exitError{exitUnknown, errors.Join(fmt.Errorf("no drill status for %v: see the event log of its host for the result", drillSilence), err)}
 		}
 	}
-	return nil, &exitError{exitTimeout, fmt.Errorf("the drill goes on: `pollux guest drill %s --stop` breaks it off", plain.Shell(name))}
+	return nil, &exitError{exitTimeout, fmt.Errorf("the drill is still running: abort it with `pollux guest drill %s --stop`", plain.Shell(name))}
 }
 
 func (p *program) stopDrill(cmd *cobra.Command, name string, o drillOptions) error {
 	ctx, cancel := ask(cmd)
 	defer cancel()
 	d, err := p.client().StopDrill(ctx, name, console.StopDrillRequest{Operator: operator(), DryRun: o.dryRun})
-	return p.respond(cmd, d, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: the drill on %s is stopped\n", o.would(), name, d.Host) })
+	return p.respond(cmd, d, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: drill on %s stopped\n", o.would(), name, d.Host) })
 }
 
 func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (err error) {
@@ -228,7 +228,7 @@ func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (e
 
 func (o drillOptions) would() string {
 	if o.dryRun {
-		return "would be done: "
+		return "dry run: "
 	}
 	return ""
 }

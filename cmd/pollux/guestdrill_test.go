@@ -12,17 +12,17 @@ func TestWrongDrills(t *testing.T) {
 	for options, want := range map[string]string{
 		"--probe tcp:1":               "both --address and --probe",
 		"--address 10.0.0.5/24":       "both --address and --probe",
-		"--stop --timeout 1m":         "go with no option",
-		"--stop --schedule off":       "go with no option",
-		"--schedule off --card 1":     "go with no option",
+		"--stop --timeout 1m":         "cannot be combined with other",
+		"--stop --schedule off":       "cannot be combined with other",
+		"--schedule off --card 1":     "cannot be combined with other",
 		"--schedule=":                 `or "off"`,
-		"--zone UTC":                  "goes with --schedule",
+		"--zone UTC":                  "requires --schedule",
 		"--timeout 10ms":              "at least 1s",
-		"--compare 10ms":              "at least 1s, or 0",
-		"--compare -1s":               "at least 1s, or 0",
-		"--stop --compare 1m":         "go with no option",
-		"--room 0":                    "give a size",
-		"--room 99999999999999999999": "give a size",
+		"--compare 10ms":              "0 or at least 1s",
+		"--compare -1s":               "0 or at least 1s",
+		"--stop --compare 1m":         "cannot be combined with other",
+		"--room 0":                    "expected a size",
+		"--room 99999999999999999999": "expected a size",
 	} {
 		p := &program{}
 		root := p.rootCommand()

@@ -24,16 +24,17 @@ func (p *program) guestExportCommand() *cobra.Command {
 	var stop bool
 	cmd := &cobra.Command{
 		Use:   "export NAME [-- PROGRAM ARGUMENT...]",
-		Short: "Serve one moment of a running guest's disks to a backup program, over NBD",
-		Long: `Serve the disks of a protected guest read-only over NBD, all as of the same moment, on Unix sockets of the host with its replica.
-Give it there, as root. With a program the export lasts as long as that runs, and it finds the sockets in $POLLUX_EXPORT:
-disk0.nbd and so on. Without one it lasts until this command is ended.
+		Short: "Export a guest's disks to backup software over NBD",
+		Long: `Serves a read-only, point-in-time view of a protected guest's disks on Unix sockets. Run it as root on the replica's
+host. The export lasts until PROGRAM exits or, without PROGRAM, until you interrupt the command. PROGRAM finds the
+sockets (disk0.nbd and so on) in $POLLUX_EXPORT.
 
-With --since or --sums the disks are read once before, and the ranges that have changed are in disk0.changed and so on, and in
-the block status qemu:dirty-bitmap:changed. The exit code is 0 only if the program has succeeded while the export lasted.`,
+With --since or --sums, the disks are scanned first. Changed ranges are listed in disk0.changed and so on, and in the
+block status context qemu:dirty-bitmap:changed. The exit code is 0 only if PROGRAM succeeded while the export was
+active.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) > 1 && cmd.ArgsLenAtDash() != 1 {
-				return usagef("give the guest's name, and a backup program behind --")
+				return usagef("specify the guest name, and the backup program after --")
 			}
 			return nil
 		},
@@ -43,13 +44,13 @@ the block status qemu:dirty-bitmap:changed. The exit code is 0 only if the progr
 			r := console.ExportRequest{Operator: operator(), DryRun: isDryRun(cmd)}
 			switch {
 			case stop && (len(o.Program) > 0 || slices.ContainsFunc([]string{"since", "sums", "room", "timeout"}, cmd.Flags().Changed)):
-				return usagef("--stop goes with nothing that describes an export")
+				return usagef("--stop cannot be combined with other export flags or a program")
 			case stop:
 				return p.stopExport(cmd, o.Guest)
 			case o.Sums != "" && len(o.Program) == 0:
-				return usagef("--sums are kept when a backup program has succeeded: name one behind --")
+				return usagef("--sums is written only after a backup program succeeds: specify one after --")
 			case p.remote != nil:
-				return usagef("the sockets are on the host with the guest's replica: give this order there")
+				return usagef("the sockets are on the replica's host: run this command there")
 			}
 			if r.RoomBytes, err = optionBytes("room", room); err != nil {
 				return err
@@ -68,11 +69,11 @@ the block status qemu:dirty-bitmap:changed. The exit code is 0 only if the progr
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Since, "since", "", "what the disks are compared with: the --sums of an earlier export, or an image of a backup")
-	f.StringVar(&o.Sums, "sums", "", "a file for the sums of this moment, which is replaced once the program has succeeded")
-	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "how much the guest may overwrite meanwhile; it is kept in the host's memory")
-	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "when the export ends at the latest")
-	f.BoolVar(&stop, "stop", false, "end the export that is under way, from any member")
+	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
+	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
+	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export")
+	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "time limit for the export")
+	f.BoolVar(&stop, "stop", false, "stop the running export, from any member")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -98,7 +99,7 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 	defer context.AfterFunc(ctx, func() { conn.Close() })() // a replica may hang
 	m, err := export.Open(conn, disks)
 	if err != nil {
-		return fmt.Errorf("the export has not begun: %w", cmp.Or(context.Cause(ctx), err))
+		return fmt.Errorf("the export did not start: %w", cmp.Or(context.Cause(ctx), err))
 	}
 	p.notice.stop() // the streams belong to the backup program now
 	tell := o.Stdout
@@ -125,17 +126,17 @@ func exportRows(all []export.Served) [][]string {
 func (p *program) stopExport(cmd *cobra.Command, guest string) error {
 	x, err := p.client().StopExport(cmd.Context(), guest, console.BackupOrder{Operator: operator(), DryRun: isDryRun(cmd)})
 	if err != nil || isDryRun(cmd) {
-		return p.wouldDo(cmd, x, err, "guest "+guest+": end the export")
+		return p.wouldDo(cmd, x, err, "guest "+guest+": stop the export")
 	}
 	return p.write(cmd.OutOrStdout(), x, func(w io.Writer) {
-		fmt.Fprintf(w, "guest %s: the export on %s is told to end\n", plain.Text(guest), plain.Text(x.Host))
+		fmt.Fprintf(w, "guest %s: stopping the export on %s\n", plain.Text(guest), plain.Text(x.Host))
 	})
 }
 
 // exportDetails is the line of a guest's status about an export.
 func exportDetails(w io.Writer, x *console.Export) {
 	if x != nil {
-		fmt.Fprintf(w, "  its disks as of %s are exported on %s, until %s at the latest; %s of its room of %s are used\n", x.Since.Local().Format(time.DateTime),
+		fmt.Fprintf(w, "  disks as of %s are exported on %s until %s at the latest; %s of the %s buffer used\n", x.Since.Local().Format(time.DateTime),
 			plain.Text(x.Host), x.Until.Local().Format(time.DateTime), bytesText(uint64(x.KeptBytes)), bytesText(uint64(x.RoomBytes)))
 	}
 }

@@ -47,9 +47,9 @@ func (p *program) labelCommand(cmd *cobra.Command, request func(words []string) 
 func (p *program) guestTagCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{
 		Use:   "tag NAME TAG...",
-		Short: "Give a guest tags, by which it is found and chosen",
-		Long: fmt.Sprintf(`Add tags to a guest. A tag has lower-case letters, digits, dots, hyphens and underscores, and a guest at most %d of them.
-"pollux guest list --tag" shows the guests that have one.`, labels.TagsMax),
+		Short: "Add tags to a guest",
+		Long: fmt.Sprintf(`Tags consist of lower-case letters, digits, dots, hyphens and underscores. A guest can have up to %d tags. Use "pollux
+guest list --tag" to find guests by tag.`, labels.TagsMax),
 		Args: cobra.MinimumNArgs(2),
 	}, func(words []string) (console.LabelsRequest, error) {
 		return console.LabelsRequest{AddTags: tagsIn(words)}, nil
@@ -57,7 +57,7 @@ func (p *program) guestTagCommand() *cobra.Command {
 }
 
 func (p *program) guestUntagCommand() *cobra.Command {
-	return p.labelCommand(&cobra.Command{Use: "untag NAME TAG...", Short: "Take tags from a guest", Args: cobra.MinimumNArgs(2)},
+	return p.labelCommand(&cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a guest", Args: cobra.MinimumNArgs(2)},
 		func(words []string) (console.LabelsRequest, error) {
 			return console.LabelsRequest{RemoveTags: tagsIn(words)}, nil
 		})
@@ -69,13 +69,14 @@ func tagsIn(words []string) []string { return strings.Split(strings.Join(words, 
 func (p *program) guestNoteCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{
 		Use:   "note NAME TEXT",
-		Short: "Write a note on a guest",
-		Long: fmt.Sprintf(`Replace a guest's note: what it is for, whom to call. It has at most %d bytes, in any number of lines; "" removes it.
-"pollux guest show" shows it. Every user reads it, and it goes into the event log: it is no place for a password.`, labels.NoteMax),
+		Short: "Set a guest's note (description)",
+		Long: fmt.Sprintf(`The note is a free-text comment of up to %d bytes, such as the guest's purpose and owner. It may have several lines; ""
+removes it. It appears in "pollux guest show" and the event log and is visible to all users, so do not store passwords
+in it.`, labels.NoteMax),
 		Args: cobra.ExactArgs(2),
 	}, func(words []string) (q console.LabelsRequest, err error) {
 		if q.Note = &words[0]; !utf8.ValidString(words[0]) { // JSON would change it without a word
-			err = usagef("the note is not in UTF-8")
+			err = usagef("the note is not valid UTF-8")
 		}
 		return q, err
 	})

@@ -17,15 +17,15 @@ import (
 func (p *program) guestResetCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("reset", "Have a guest boot again, as by the reset button", `Have a guest boot again at once: what it had not written to its disks is lost to it. It stays protected. A guest
-that is kept after a panic (--on-panic keep) goes on by this.`, &o, false,
+	cmd := p.mutation("reset", "Reset a guest (hard reboot)", `Reboots the guest immediately, like the reset button, after confirmation. Data not yet written to disk is lost. The
+guest stays protected. This also restarts a guest kept after a crash (--on-panic keep).`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			if _, err := confirm(cmd, yes || o.dryRun, "guest", name, "This is pressing the guest's reset button"); err != nil {
+			if _, err := confirm(cmd, yes || o.dryRun, "guest", name, "This resets the guest without a shutdown"); err != nil {
 				return nil, err
 			}
 			return p.client().Reset(ctx, name, console.ResetRequest{Operator: operator(), DryRun: o.dryRun})
 		})
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
@@ -36,10 +36,13 @@ func (p *program) guestDumpCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "dump NAME FILE",
-		Short: "Write the memory of a guest that stands still to a file",
-		Long: `Write the memory and the processors' registers of a guest that is kept after its death (--on-panic keep) to an ELF
-core file, for crash or gdb. FILE is an absolute path on the guest's primary host and must not exist yet. The guest stays as it is;
-go on with "pollux guest reset" or "pollux guest stop".`,
+		Short: "Write a crashed guest's memory to a core dump",
+		Long: `Writes the memory and vCPU registers of a guest kept after a crash (--on-panic keep) to an ELF core file for crash or
+gdb. FILE is the absolute path of a new file on the primary host, in a directory that the host's configuration allows.
+The guest stays paused; continue with "pollux guest reset" or "pollux guest stop".
+
+The file has a PT_LOAD segment per memory range, an NT_PRSTATUS note and a QEMU note per vCPU, and holes for unused
+memory.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,7 +57,7 @@ go on with "pollux guest reset" or "pollux guest stop".`,
 			for !isDryRun(cmd) && !d.Done {
 				select {
 				case <-ctx.Done():
-					return fmt.Errorf("the dump is not done after %v; it goes on: `pollux guest status %s -o json` shows it", wait, plain.Shell(name))
+					return fmt.Errorf("the dump is still running after %v: see `pollux guest status %s -o json`", wait, plain.Shell(name))
 				case <-time.After(dumpEvery):
 				}
 				if g, err = p.client().Guest(ctx, name); err != nil {
@@ -69,14 +72,14 @@ go on with "pollux guest reset" or "pollux guest stop".`,
 			}
 			return p.write(cmd.OutOrStdout(), g, func(w io.Writer) {
 				if isDryRun(cmd) {
-					fmt.Fprintf(w, "would be done: dump guest %s to %s:%s\n", name, g.Primary, path)
+					fmt.Fprintf(w, "dry run: dump guest %s to %s:%s\n", name, g.Primary, path)
 					return
 				}
 				fmt.Fprintf(w, "guest %s: dumped to %s:%s (%s)\n", name, g.Primary, path, bytesText(uint64(d.Bytes)))
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the file")
+	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the dump")
 	return p.withOutput(withDryRun(cmd))
 }
 

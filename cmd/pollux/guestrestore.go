@@ -33,22 +33,22 @@ type waiting struct {
 
 func (w *waiting) flags(cmd *cobra.Command, dryRun *bool) {
 	dryRunFlag(cmd.Flags(), dryRun)
-	cmd.Flags().DurationVar(&w.wait, "wait", 24*time.Hour, "how long to wait for the outcome")
-	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "give the order and don't wait for its outcome")
+	cmd.Flags().DurationVar(&w.wait, "wait", 24*time.Hour, "how long to wait for the result; the job continues after a timeout or interruption")
+	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return without waiting for the result (asynchronous)")
 }
 
 func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	f := cmd.Flags()
-	f.StringVar(&r.Host, "host", "", "the host that has the disks and does the work, if several could")
-	f.BoolVar(&r.Isolated, "isolated", false, "pull the cables of the guest's network cards")
-	f.BoolVar(&r.Start, "start", false, "start the guest when it has its disks")
+	f.StringVar(&r.Host, "host", "", "host that performs the operation, if several have the disks")
+	f.BoolVar(&r.Isolated, "isolated", false, "disconnect the guest's NICs")
+	f.BoolVar(&r.Start, "start", false, "start the guest afterwards")
 	if makes {
-		f.StringSliceVar(&r.Hosts, "hosts", nil, "the hosts of a new guest (default: those of the original, or as many others)")
-		f.StringVar(&r.Bridge, "bridge", "", "the bridge for all network cards of a new guest (default: those of the original)")
+		f.StringSliceVar(&r.Hosts, "hosts", nil, "hosts of a new guest (default: the original's hosts, or the same number of others)")
+		f.StringVar(&r.Bridge, "bridge", "", "bridge for all NICs of a new guest (default: the original's bridges)")
 	}
 	if replaces {
-		f.BoolVar(&r.yes, "yes", false, "don't ask before the guest's present disks are given up")
-		f.BoolVar(&r.NoUndo, "no-undo", false, "don't keep the replaced disks for a day")
+		f.BoolVar(&r.yes, "yes", false, "do not prompt before replacing the guest's current disks")
+		f.BoolVar(&r.NoUndo, "no-undo", false, "do not keep the replaced disks as an undo point")
 	}
 	r.waiting.flags(cmd, &r.DryRun)
 }
@@ -58,17 +58,13 @@ func (p *program) guestRestoreCommand() *cobra.Command {
 	var at string
 	cmd := &cobra.Command{
 		Use:   "restore NAME [POINT]",
-		Short: "Restore a guest from a backup, a snapshot or a site copy",
-		Long: `Replace the disks and firmware variables of a stopped guest with those of a restore point. Name the point by its ID from
-"pollux guest restore-points", by --at, or by --from. If that point can't be restored, the command fails and names the next older one.
-The replaced disks are kept for a day as an undo point, where disk space allows.
+		Short: "Restore a guest from a backup, snapshot or site copy",
+		Long: `Replaces the disks and firmware variables of a stopped guest with those of a restore point. Select the point by its ID
+from "pollux guest restore-points", with --at, or with --from. If it cannot be restored, the command fails and names the
+next older point. The replaced disks are kept for a day as an undo point, if disk space allows.
 
-If the cluster has no guest NAME, it is made as the backup describes it, with its UUID and MAC addresses. With --as a new guest is made
-beside the original, with its own.`,
-		Example: `  pollux guest restore ehr 3f9a1c07b2e4 --start
-  pollux guest restore ehr --at "2026-12-24 18:30"
-  pollux guest restore ehr --from /backup/2026-12 --backup 23
-  pollux guest restore ehr --from /backup/2026-12 --as ehr-test --isolated --start`,
+If guest NAME does not exist, it is recreated from the backup with its original UUID and MAC addresses. With --as, a new
+guest with its own identity is created alongside the original.`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -82,13 +78,13 @@ beside the original, with its own.`,
 				}
 			}
 			if r.Directory == "" && r.Point == "" && at == "" {
-				return usagef("name a restore point from `pollux guest restore-points %s`, a time with --at, or a directory with --from", plain.Shell(args[0]))
+				return usagef("specify a restore point from `pollux guest restore-points %s`, a time with --at, or a directory with --from", plain.Shell(args[0]))
 			}
 			if cmd.Flags().Changed("backup") && r.Backup < 1 {
-				return usagef("--backup %d: backups have numbers from 1 on", r.Backup)
+				return usagef("--backup %d: backup numbers start at 1", r.Backup)
 			}
 			if cmd.Flags().Changed("as") && r.As == "" {
-				return usagef("--as needs the name of the new guest")
+				return usagef("--as requires the name of the new guest")
 			}
 			if r.Directory != "" {
 				r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
@@ -96,12 +92,12 @@ beside the original, with its own.`,
 			return p.restore(cmd, args[0], &r, p.client().Restore)
 		},
 	}
-	cmd.Flags().StringVar(&r.Directory, "from", "", "a backup directory on a host: that of a series, or of a plan")
-	cmd.Flags().StringVar(&at, "at", "", "restore the newest point up to this time, like \"2026-12-24 18:30\"")
+	cmd.Flags().StringVar(&r.Directory, "from", "", "directory of a backup chain or backup plan on a host")
+	cmd.Flags().StringVar(&at, "at", "", "restore the newest point up to this time, e.g. \"2026-12-24 18:30\"")
 	cmd.Flags().BoolVar(&r.OtherGuest, "other-guest", false, "allow a backup of a different guest with the same name")
-	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "leave out the memory of a snapshot")
-	cmd.Flags().IntVar(&r.Backup, "backup", 0, "the number of the backup, as in the names of its files (default: the newest)")
-	cmd.Flags().StringVar(&r.As, "as", "", "make a new guest of this name, and leave the original as it is")
+	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "do not restore a snapshot's memory")
+	cmd.Flags().IntVar(&r.Backup, "backup", 0, "backup number, as in its file names (default: the newest)")
+	cmd.Flags().StringVar(&r.As, "as", "", "restore to a new guest with this name and leave the original unchanged")
 	r.flags(cmd, true, true)
 	return p.withOutput(cmd)
 }
@@ -110,11 +106,10 @@ func (p *program) guestCloneCommand() *cobra.Command {
 	var r restoring
 	cmd := &cobra.Command{
 		Use:   "clone NAME NEWNAME",
-		Short: "Make a new guest with a copy of a guest's disks",
-		Long: `Make a new guest with the hardware of another one and a copy of its disks as of one moment. The original may run, or be stopped like a
-template. The clone has a UUID, MAC addresses and a VM generation ID of its own. It has the original's host name and fixed IP addresses:
-start it with --isolated to change them.`,
-		Example:           "  pollux guest clone debian-template lab-7 --start",
+		Short: "Clone a guest or template",
+		Long: `Creates a new guest with the same hardware and a point-in-time copy of the disks. The original may be running or
+stopped. The clone gets a new UUID, MAC addresses and VM generation ID. It keeps the original's host name and static IP
+addresses: start it with --isolated to change them.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -122,7 +117,7 @@ start it with --isolated to change them.`,
 			return p.restore(cmd, args[0], &r, p.client().Clone)
 		},
 	}
-	cmd.Flags().StringVar(&r.Snapshot, "snapshot", "", "take the disks of this snapshot")
+	cmd.Flags().StringVar(&r.Snapshot, "snapshot", "", "clone from this snapshot")
 	r.flags(cmd, true, false)
 	return p.withOutput(cmd)
 }
@@ -130,16 +125,16 @@ start it with --isolated to change them.`,
 func (p *program) guestCancelCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "cancel NAME",
-		Short:             "Stop a restore, a clone or a snapshot that is under way",
-		Long:              "Stop a restore, a revert, a clone or a snapshot that is under way. Nothing of it stays. NAME is the guest that is to get the disks or the snapshot.",
+		Short:             "Cancel a running restore, revert, clone or snapshot",
+		Long:              "Aborts the job and discards its partial results. NAME is the guest that would receive the disks or the snapshot.",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j, err := p.client().Cancel(cmd.Context(), args[0], console.CancelRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
-				return p.wouldDo(cmd, j, err, "guest "+args[0]+": cancel the work on its disks")
+				return p.wouldDo(cmd, j, err, "guest "+args[0]+": cancel its disk job")
 			}
-			return p.write(cmd.OutOrStdout(), j, func(w io.Writer) { fmt.Fprintf(w, "guest %s: the %s on %s is cancelled\n", j.Guest, j.Kind, j.Host) })
+			return p.write(cmd.OutOrStdout(), j, func(w io.Writer) { fmt.Fprintf(w, "guest %s: %s on %s cancelled\n", j.Guest, j.Kind, j.Host) })
 		},
 	}
 	return p.withOutput(withDryRun(cmd))
@@ -181,7 +176,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			verb = "gets"
 		}
 		if b.New {
-			verb = "is new, and " + verb
+			verb = "is new and " + verb
 		}
 		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, plain.Text(what))
 		for _, note := range b.Notes {
@@ -192,26 +187,26 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			return
 		}
 		if r.Isolated {
-			fmt.Fprintf(w, "its cables are pulled: `pollux guest set %s --cable 0=plugged` plugs the first one in\n", plain.Shell(b.Guest))
+			fmt.Fprintf(w, "its NICs are disconnected: connect the first with `pollux guest set %s --cable 0=plugged`\n", plain.Shell(b.Guest))
 		}
 		if r.Start {
-			fmt.Fprintf(w, "it starts on %s: `pollux guest show %s` tells when it is protected\n", b.Host, plain.Shell(b.Guest))
+			fmt.Fprintf(w, "it is starting on %s: check its protection with `pollux guest show %s`\n", b.Host, plain.Shell(b.Guest))
 		} else {
-			fmt.Fprintf(w, "`pollux guest start %s` starts it\n", plain.Shell(b.Guest))
+			fmt.Fprintf(w, "start it with `pollux guest start %s`\n", plain.Shell(b.Guest))
 		}
 	})
 }
 
 func wouldBe(dryRun bool) string {
 	if dryRun {
-		return "would be done: "
+		return "dry run: "
 	}
 	return ""
 }
 
 // needs says how much room a job takes.
 func needs(b *console.DiskJobBegun) string {
-	return fmt.Sprintf("it needs about %s on %s, where %s are free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
+	return fmt.Sprintf("it needs about %s on %s, which has %s free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
 }
 
 // describe says which disks a guest gets.
@@ -220,11 +215,11 @@ func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 	directory, snapshot := cmp.Or(b.Directory, r.Directory), cmp.Or(b.Snapshot, r.Snapshot)
 	switch {
 	case directory != "":
-		return fmt.Sprintf("the disks of backup %d in %s:%s, made at %s", b.Backup, b.Host, directory, when)
+		return fmt.Sprintf("the disks of backup %d in %s:%s, created at %s", b.Backup, b.Host, directory, when)
 	case b.Memory:
-		return fmt.Sprintf("the disks and the memory of the snapshot %s on %s, made at %s", snapshot, b.Host, when)
+		return fmt.Sprintf("the disks and memory of snapshot %s on %s, created at %s", snapshot, b.Host, when)
 	case snapshot != "":
-		return fmt.Sprintf("the disks of the snapshot %s on %s, made at %s", snapshot, b.Host, when)
+		return fmt.Sprintf("the disks of snapshot %s on %s, created at %s", snapshot, b.Host, when)
 	}
 	return fmt.Sprintf("a copy of the disks of %s on %s", name, b.Host)
 }
@@ -255,12 +250,12 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 		case exitCode(err) == exitForbidden:
 			return err
 		case time.Since(heard) > backupSilence:
-			return errors.Join(fmt.Errorf("%s has not told of it for %v. If its daemon has ended before all was copied, nothing has changed: give the order again. `pollux events --guest %s` tells",
+			return errors.Join(fmt.Errorf("no job status from %s for %v. If its daemon exited before copying finished, nothing was changed: run the command again. See `pollux events --guest %s`",
 				b.Host, backupSilence, plain.Shell(b.Guest)), err)
 		}
 		select {
 		case <-ctx.Done():
-			return &exitError{exitTimeout, fmt.Errorf("it is not done yet, and goes on%s: `pollux guest show %[2]s` tells, and `pollux guest cancel %[2]s` stops it", step, plain.Shell(b.Guest))}
+			return &exitError{exitTimeout, fmt.Errorf("the job is still running%s: check it with `pollux guest show %[2]s`, or stop it with `pollux guest cancel %[2]s`", step, plain.Shell(b.Guest))}
 		case <-time.After(backupEvery):
 		}
 	}
@@ -271,7 +266,7 @@ func showDiskJobs(w io.Writer, jobs []console.DiskJob) {
 	for _, j := range jobs {
 		switch {
 		case j.Error != "":
-			fmt.Fprintf(w, "the %s for %s on %s has failed: %s\n", j.Kind, j.Guest, j.Host, j.Error)
+			fmt.Fprintf(w, "%s for %s on %s failed: %s\n", j.Kind, j.Guest, j.Host, j.Error)
 		case !j.Done:
 			fmt.Fprintf(w, "a %s for %s on %s %s (%d%%)\n", j.Kind, j.Guest, j.Host, j.Step, j.Percent())
 		}

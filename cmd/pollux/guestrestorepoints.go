@@ -16,12 +16,11 @@ func (p *program) guestRestorePointsCommand() *cobra.Command {
 	var scan string
 	cmd := &cobra.Command{
 		Use:   "restore-points NAME",
-		Short: "List the backups, snapshots and site copies of a guest",
-		Long: `List the restore points of a guest, oldest first, including those on unreachable hosts. Each holds every write that was
-acknowledged before its time. "pollux guest restore NAME ID" restores one.
+		Short: "List a guest's backups, snapshots and site copies",
+		Long: `Restore points are listed oldest first, including those on unreachable hosts. Each contains every write acknowledged
+before its time. Restore one with "pollux guest restore NAME ID".
 
 --scan first adds the backups in a directory, for example on a new cluster. The guest need not exist.`,
-		Example:           "  pollux guest restore-points ehr\n  pollux guest restore-points ehr --scan /backup/pollux",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -56,7 +55,7 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 		}
 		return t.Local().Format(time.DateTime + " MST")
 	}
-	rows := [][]string{{"ID", "TIME", "KIND", "STATUS", "GUEST WAS", "SIZE", "VERIFIED", "LOCATION"}}
+	rows := [][]string{{"ID", "TIME", "KIND", "STATUS", "GUEST STATE", "SIZE", "VERIFIED", "LOCATION"}}
 	for _, p := range points {
 		kind := string(p.Kind)
 		if p.Memory {

@@ -27,9 +27,8 @@ func (p *program) guestScreenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "screen NAME SOCKET",
 		Short: "Serve a guest's screen to VNC viewers",
-		Long: `Serve a guest's screen, keyboard and mouse to VNC viewers, on a Unix socket that only you can use, until Ctrl-C. Viewers stay
-connected when the guest moves to its other host, and may connect before it starts. The event log has who types.`,
-		Example:           "  pollux guest screen pacs ~/pacs.vnc &\n  xtigervncviewer ~/pacs.vnc",
+		Long: `Serves the graphical display, keyboard and mouse on a private Unix socket until you press Ctrl-C. Viewers can connect
+before the guest starts and stay connected across failovers and switchovers. The event log records who typed.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,7 +48,7 @@ connected when the guest moves to its other host, and may connect before it star
 			}
 			ctx, end := context.WithCancelCause(cmd.Context())
 			defer end(nil)
-			fmt.Fprintf(cmd.OutOrStdout(), "the screen of %s is served on %s\n", name, plain.Text(args[1]))
+			fmt.Fprintf(cmd.OutOrStdout(), "serving the screen of %s on %s\n", name, plain.Text(args[1]))
 			var telling sync.Mutex
 			err = vnc.Server{Source: remoteScreen{c, name, end}, Name: name, Tell: func(text string) {
 				telling.Lock()
@@ -67,15 +66,14 @@ connected when the guest moves to its other host, and may connect before it star
 func (p *program) guestScreenshotCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "screenshot NAME FILE.png",
-		Short:             "Save what a guest's screen shows",
-		Long:              `Save what a guest's screen shows as a picture that only you can read. With - it goes to standard output.`,
-		Example:           "  pollux guest screenshot pacs pacs.png",
+		Short:             "Save a screenshot of a guest",
+		Long:              `The PNG file is readable only by you. Use - to write to standard output.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := args[1]
 			if file != "-" && !strings.EqualFold(filepath.Ext(file), ".png") { // so that it replaces nothing but a picture
-				return usagef("%s: give a name that ends with .png, or - for standard output", file)
+				return usagef("%s: expected a file name ending in .png, or - for standard output", file)
 			}
 			b, err := p.client().Screenshot(cmd.Context(), args[0])
 			if err != nil {
@@ -87,7 +85,7 @@ func (p *program) guestScreenshotCommand() *cobra.Command {
 				err = os.WriteFile(file, b, 0o600)
 			}
 			if err != nil {
-				return fmt.Errorf("save the picture: %w", err)
+				return fmt.Errorf("save the screenshot: %w", err)
 			}
 			return nil
 		},
@@ -97,13 +95,12 @@ func (p *program) guestScreenshotCommand() *cobra.Command {
 func (p *program) guestKeysCommand() *cobra.Command {
 	return withDryRun(&cobra.Command{
 		Use:   "keys NAME KEY...",
-		Short: "Press keys on the keyboard of a guest that has a screen",
-		Long: `Press keys on the keyboard of a guest that has a screen, one after the other. It ends when no takeover can lose them.
+		Short: "Send keystrokes to a guest that has a screen",
+		Long: `Keys are pressed in sequence. The command returns once a failover can no longer lose them.
 
-A KEY is a small letter, a digit or a sign by its place on an American keyboard, or one of esc, enter, tab, space, backspace, minus, f1 to f12,
-up, down, left, right, home, end, pageup, pagedown, insert, del, menu, print, pause, capslock, numlock and scrolllock. Before it may stand
-ctrl-, shift-, alt-, altgr- and win-.`,
-		Example:           "  pollux guest keys pacs ctrl-alt-del\n  pollux guest keys pacs down down enter",
+KEY is a lower-case letter, digit or symbol on a US keyboard, or one of esc, enter, tab, space, backspace, minus, f1 to
+f12, up, down, left, right, home, end, pageup, pagedown, insert, del, menu, print, pause, capslock, numlock and
+scrolllock. It can be prefixed with ctrl-, shift-, alt-, altgr- and win-.`,
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -118,10 +115,10 @@ ctrl-, shift-, alt-, altgr- and win-.`,
 			c := p.client()
 			// So that nobody waits for a daemon that is not there.
 			if err := c.TypeOnScreen(cmd.Context(), args[0], console.ScreenRequest{DryRun: true, Operator: operator()}); err != nil || isDryRun(cmd) {
-				return p.wouldDo(cmd, &struct{}{}, err, "guest "+args[0]+": press the keys")
+				return p.wouldDo(cmd, &struct{}{}, err, "guest "+args[0]+": send the keys")
 			}
 			if err := display.NewTypist(remoteScreen{c, args[0], func(error) {}}).Send(cmd.Context(), all); err != nil {
-				return fmt.Errorf("the keys may not have arrived, or only the first ones: %w", err)
+				return fmt.Errorf("some or all keys may not have been delivered: %w", err)
 			}
 			return nil
 		},
@@ -170,15 +167,15 @@ func hasCode(err error, codes ...console.Code) bool {
 func listenForViewers(path string) (net.Listener, error) {
 	const pathMax = 107
 	if path == "" || path[0] == '@' || len(path) > pathMax { // with @ it would be no file, and everybody's
-		return nil, usagef("%q: give the socket a file's name of at most %d bytes", path, pathMax)
+		return nil, usagef("%q: the socket path must be a file name of at most %d bytes", path, pathMax)
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode().Type() != fs.ModeSocket {
-			return nil, fmt.Errorf("%s is there already, and is no socket: choose another name", path)
+			return nil, fmt.Errorf("%s already exists and is not a socket: choose another name", path)
 		}
 		if c, err := net.Dial("unix", path); err == nil {
 			c.Close()
-			return nil, fmt.Errorf("another program listens on %s: end it, or choose another name", path)
+			return nil, fmt.Errorf("another program is listening on %s: stop it or choose another name", path)
 		} else if errors.Is(err, syscall.ECONNREFUSED) {
 			_ = os.Remove(path) // or else Listen says that it is in use
 		}
@@ -189,7 +186,7 @@ func listenForViewers(path string) (net.Listener, error) {
 	}}
 	l, err := private.Listen(context.Background(), "unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("make the socket for VNC viewers: %w", err)
+		return nil, fmt.Errorf("create the VNC socket: %w", err)
 	}
 	return l, nil
 }

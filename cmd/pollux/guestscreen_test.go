@@ -95,17 +95,17 @@ func TestCommandsOfAScreen(t *testing.T) {
 		}
 	}
 
-	run("guest keys g enter nonsense", exitUsage, `"nonsense" is no key`)
+	run("guest keys g enter nonsense", exitUsage, `"nonsense" is not a key`)
 	run("guest keys g ctrl-alt-del enter", 0, "") // the first answer is lost
 	m.Gets(t, display.Event{Hold: display.LeftCtrl | display.LeftAlt, Key: 0xd3}, display.Event{}, display.Event{Key: 0x1c})
-	run("guest screenshot g disk0.raw", exitUsage, "ends with .png")
+	run("guest screenshot g disk0.raw", exitUsage, "ending in .png")
 	run("guest screenshot g -", 0, "a picture")
 	run("guest screenshot g g.png", 0, "")
 	private("g.png")
-	run("guest screen g g.png", 1, "is no socket")
-	run("guest screen g daemon", 1, "another program listens")
-	run("guest screen g @everybody", exitUsage, "a file's name")
-	run("vm run --kernel builtin:ledger --vnc vnc", exitUsage, "--vnc needs --firmware")
+	run("guest screen g g.png", 1, "is not a socket")
+	run("guest screen g daemon", 1, "another program is listening")
+	run("guest screen g @everybody", exitUsage, "must be a file name")
+	run("vm run --kernel builtin:ledger --vnc vnc", exitUsage, "--vnc requires --firmware")
 
 	left, err := net.ListenUnix("unix", &net.UnixAddr{Name: "vnc"}) // by a command that was killed
 	if err != nil {

@@ -22,18 +22,22 @@ func (p *program) guestAgentCommand() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "agent NAME " + strings.Join(agent.Commands(), "|"),
-		Short: "Have the agent inside a guest do something",
-		Long: `Have the agent inside a guest do something. It is QEMU's guest agent (Debian's package
-qemu-guest-agent), which has to be installed and running in the guest; nothing in it has to be configured.
+		Short: "Send a command to the QEMU guest agent",
+		Long: `The agent (package qemu-guest-agent) must be running in the guest. It needs no configuration.
 
-  ping           does it answer?
-  info           which operating system the guest runs
-  version        which agent it is, and what it can do
-  freeze         flush the file systems and keep them from being written, for a consistent copy of a disk;
-                 after --limit, and when the guest moves to its other host, they are thawed by themselves
-  thaw           let them be written again; fails where that has happened before, for the copy is no good then
-  freeze-status  "frozen" or "thawed"
-  shutdown       shut the guest down from within, where the power button does not help`,
+  ping           check that the agent responds
+  info           show the guest's operating system
+  version        show the agent's version and capabilities
+  freeze         flush and freeze (quiesce) the file systems
+  thaw           thaw the file systems
+  freeze-status  print "frozen" or "thawed"
+  shutdown       shut down from inside, if the guest ignores the power button
+
+File systems are thawed automatically after --limit and after a failover or switchover. Windows holds a freeze for at
+most 10 seconds. If they were already thawed, thaw fails with exit code 9: data copied in the meantime is inconsistent,
+so copy it again.
+
+Exit code 9 also means that the agent refused the command, and 10 that it is not responding.`,
 		Args: cobra.ExactArgs(2),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 1 {
@@ -55,7 +59,7 @@ qemu-guest-agent), which has to be installed and running in the guest; nothing i
 			return p.write(cmd.OutOrStdout(), a, func(w io.Writer) { writeAnswer(w, a, isDryRun(cmd)) })
 		},
 	}
-	cmd.Flags().DurationVar(&limit, "limit", 0, "with freeze: after what time the file systems are thawed in any case, 1s to 24h (default 5m)")
+	cmd.Flags().DurationVar(&limit, "limit", 0, "with freeze: thaw automatically after this time, 1s to 24h (default: 5m)")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -64,7 +68,7 @@ func writeAnswer(w io.Writer, a *console.AgentAnswer, dryRun bool) {
 	var text bytes.Buffer
 	switch {
 	case dryRun:
-		fmt.Fprintf(w, "would be done: the agent of guest %s is told to %s\n", a.Guest, a.Command)
+		fmt.Fprintf(w, "dry run: guest %s, agent %s\n", a.Guest, a.Command)
 	case len(a.Answer) == 0 || string(a.Answer) == "{}" || json.Indent(&text, a.Answer, "", "  ") != nil:
 		fmt.Fprintf(w, "guest %s, agent %s: done\n", a.Guest, a.Command)
 	default:
@@ -76,13 +80,12 @@ func writeAnswer(w io.Writer, a *console.AgentAnswer, dryRun bool) {
 func (p *program) guestBalloonCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "balloon NAME SIZE|full",
-		Short: "Ask a guest to keep only a part of its memory",
-		Long: `Ask a guest to keep only SIZE of its memory and to give the rest back to both hosts; "full" returns all of
-it. The guest does so as far and as soon as it can: pollux guest status tells how far it has come. The wish
-outlives takeovers, switchovers and reboots of the guest, and ends when the guest is stopped.
+		Short: "Set a guest's memory balloon target",
+		Long: `Requests that the guest keep only SIZE of its memory, at least 64M, and release the rest on both hosts. "full" restores
+all memory. The guest complies as far and as fast as it can; "pollux guest status" shows the progress. The target
+persists across failovers, switchovers and reboots until the guest is stopped.
 
-Memory that the guest does not use goes back to the hosts in any case; a balloon takes what it would keep
-for caches.`,
+Unused memory is always returned to the hosts. Ballooning also reclaims memory that the guest would use for caches.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -119,14 +122,14 @@ func (p *program) balloonSize(ctx context.Context, name, size string) (uint64, e
 // describeBalloon says what a guest has of its memory, in one line.
 func describeBalloon(b *link.Balloon) string {
 	if !b.Driver {
-		return fmt.Sprintf("memory: is to keep %s, and has no balloon driver", bytesText(b.Target))
+		return fmt.Sprintf("memory: target %s, but the guest has no balloon driver", bytesText(b.Target))
 	}
-	s := "memory: keeps " + bytesText(b.Current)
+	s := "memory: currently " + bytesText(b.Current)
 	if b.Target != b.Current {
-		s += fmt.Sprintf(" (on the way to %s)", bytesText(b.Target))
+		s += fmt.Sprintf(" (target %s)", bytesText(b.Target))
 	}
 	if b.Total > 0 {
-		s += fmt.Sprintf("; the guest says: %s free, %s available of %s", bytesText(b.Free), bytesText(b.Available), bytesText(b.Total))
+		s += fmt.Sprintf("; guest reports %s free, %s available of %s", bytesText(b.Free), bytesText(b.Available), bytesText(b.Total))
 	}
-	return s + fmt.Sprintf("; %s given back so far", bytesText(b.Discarded))
+	return s + fmt.Sprintf("; %s released so far", bytesText(b.Discarded))
 }

@@ -31,26 +31,25 @@ type hardwareFlags struct {
 
 func (p *program) guestSetCommand() *cobra.Command {
 	var c guestChanges
-	cmd := p.mutation("set", "Change a guest's settings and hardware", `Change a guest's settings and hardware. Its name, history, addresses, boot entries and the other host's copy stay.
-Each change is checked first, against the guest as it is now. If a check fails, nothing is changed.
-Settings apply at once; --cpu and --os need a stopped guest.
+	cmd := p.mutation("set", "Change a guest's settings and hardware", `Edits the configuration. The guest keeps its name, history, addresses, boot entries and replica disks.
 
-  pollux guest set ehr --on-panic keep --stop-timeout 5m --add-tag db
+All changes are first validated against the current configuration, by the rules of "pollux guest create". If one is
+invalid, nothing is changed. A change that depends on another needs a second command. Hardware is changed first and
+hosts last; if a step fails, the error lists what was applied. Unspecified parts of a placement rule are kept. Changes
+take effect as follows:
 
-While the guest runs and stays protected a disk can grow, a network card can move to another bridge or lose its cable,
-and both can be plugged in and out:
+  immediately   settings, tags, note, --cdrom, --disk-size, --bridge, --cable
+  by hot plug   --add-disk, --add-net, --remove-disk, --remove-net
+  at next stop  other hardware, and removal of a device that the guest was created with
+  stopped only  --cpu, --os
 
-  pollux guest set ehr --disk-size 0=200G
-  pollux guest set ehr --bridge 0=dmz
-  pollux guest set ehr --add-disk size=1T --add-net bridge=backup
+Pending changes accumulate until the guest is stopped, powers itself off, or is shut down with its hosts. A reboot,
+failover, suspend or host crash does not apply them. "pollux guest show" lists them and --take-back discards them.
 
-Other hardware waits until the guest is stopped; a reboot from within is not enough. "pollux guest show" says what waits,
-and --take-back forgets it:
-
-  pollux guest set ehr --memory 32G --cpus 8
-
-A disk can't shrink. Only the last disk and the last network card can be removed, and those with which the guest was
-created only by a stop. Unmount a disk first. Its file stays on both hosts.`, &c.order, true,
+You can resize a disk to grow it, but not shrink it. A new disk is empty unless you imported an image as its file; if it
+is added at a stop, both hosts compare all disks once. Only the last disk and the last NIC can be detached, so that the
+others keep their names. Unmount a disk first. Its file stays on both hosts, and gets the suffix .aside if its number is
+reused.`, &c.order, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			steps, err := c.steps(ctx, p.client(), name, cmd.Flags().Changed)
 			if err != nil {
@@ -73,22 +72,22 @@ created only by a stop. Unmount a disk first. Its file stays on both hosts.`, &c
 }
 
 func (h *hardwareFlags) register(f *pflag.FlagSet) {
-	f.StringVar(&h.memory, "memory", "", "memory, in bytes or with K, M, G")
-	f.IntVar(&h.cpus, "cpus", 0, "virtual CPUs")
-	f.StringArrayVar(&h.sizes, "disk-size", nil, "the new size of a disk, as NUMBER=SIZE: 0=200G for disk0.raw; may be repeated")
-	f.StringArrayVar(&h.buses, "disk-bus", nil, "what a disk is to the guest, as NUMBER=virtio or NUMBER=nvme; may be repeated")
-	f.StringArrayVar(&h.bridges, "bridge", nil, "the new bridge of a network card, as NUMBER=BRIDGE; may be repeated")
-	f.StringArrayVar(&h.cables, "cable", nil, "NUMBER=pulled takes a network card's cable away, NUMBER=plugged gives it back; may be repeated")
-	f.StringArrayVar(&h.addDisks, "add-disk", nil, "one more disk, as --disk of \"pollux guest create\"; may be repeated")
-	f.StringArrayVar(&h.addNets, "add-net", nil, "one more network card, as --net of \"pollux guest create\"; may be repeated")
-	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "the number of the last disk")
-	f.IntSliceVar(&h.dropCards, "remove-net", nil, "the number of the last network card")
-	f.BoolVar(&h.takeBack, "take-back", false, "forget the changes that wait for the guest's stop")
-	f.BoolVar(&h.screen, "screen", false, "a screen, a keyboard and a mouse; --screen=false takes them away")
-	f.Var(&h.clock, "clock", "what the hardware clock shows: utc or localtime")
+	f.StringVar(&h.memory, "memory", "", "memory (RAM) size, in bytes or with suffix K, M or G")
+	f.IntVar(&h.cpus, "cpus", 0, "number of vCPUs (processor cores), 1 to 64")
+	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G for disk0.raw; repeatable")
+	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio or NUMBER=nvme; repeatable")
+	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address: NUMBER=BRIDGE; repeatable")
+	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
+	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
+	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")
+	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "detach the disk with this number, which must be the last")
+	f.IntSliceVar(&h.dropCards, "remove-net", nil, "detach the NIC with this number, which must be the last")
+	f.BoolVar(&h.takeBack, "take-back", false, "discard (revert) pending changes before applying other flags")
+	f.BoolVar(&h.screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; --screen=false removes them")
+	f.Var(&h.clock, "clock", "hardware clock (RTC): utc or localtime")
 	trustFlags(f, &h.trust)
-	f.Var(&h.uuid, "uuid", "the machine's UUID")
-	f.StringArrayVar(&h.identity, "smbios", nil, "NAME=TEXT: what the machine says of itself, as with \"pollux guest create\"; may be repeated")
+	f.Var(&h.uuid, "uuid", "SMBIOS UUID")
+	f.StringArrayVar(&h.identity, "smbios", nil, "set an SMBIOS field, NAME=TEXT; see \"pollux guest create\"; repeatable")
 }
 
 // change returns the hardware change. current is called only for flags that modify a part of a value.
@@ -189,7 +188,7 @@ func numbered(flag, s string, most int, like string) (n int, value string, err e
 	number, value, ok := strings.Cut(s, "=")
 	n, err = strconv.Atoi(number)
 	if !ok || value == "" || err != nil || n < 0 || n >= most {
-		return 0, "", usagef("%s %s: give the number and the new value, like %s", flag, s, like)
+		return 0, "", usagef("%s %s: expected the device number and the new value, such as %s", flag, s, like)
 	}
 	return n, value, nil
 }

@@ -45,15 +45,15 @@ func TestSettingRequests(t *testing.T) {
 		want          string // in the bodies or the output
 	}{
 		{three, "", 0, "hardware? on-panic? hosts? hardware on-panic hosts", "warning: about hardware\n"},
-		{three + " --dry-run", "", 0, "hardware? on-panic? hosts?", "would be done"},
+		{three + " --dry-run", "", 0, "hardware? on-panic? hosts?", "dry run"},
 		{three, "hosts?", exitRefused, "hardware? on-panic? hosts?", "--hosts: no (nothing was changed)"},
 		{three, "on-panic", exitRefused, "hardware? on-panic? hosts? hardware on-panic", "--on-panic: no (already applied: hardware; not attempted: --hosts)"},
 		{three + " --stop-timeout 1ms", "", exitUsage, "", "between 1s and 24h"},
-		{"set ehr", "", exitUsage, "", "say what is to change"},
+		{"set ehr", "", exitUsage, "", "nothing to change"},
 		{"set ehr --on-panic=", "", exitUsage, "", "restart, stop or keep"},
 		{"set ehr --remove-net 0 --switch-control on", "", exitUsage, "", "separate command"},
 		{"set ehr --cdrom-bus sata", "", exitUsage, "", "needs --cdrom"},
-		{"set ehr --hosts a --pool", "", exitUsage, "", "fix the guest's hosts"},
+		{"set ehr --hosts a --pool", "", exitUsage, "", "pin the guest's hosts"},
 		{"set ehr --cpus 2 --tpm", "ehr", exitRefused, "", "pollux: no"},
 		{"set ehr --start-after a --start-after b,c", "", 0, "start-after", `["a","b","c"]`},
 		{"set ehr --unprotected-max 1m/month", "", 0, "objective", `"unprotected_max_seconds":60,"count_maintenance":true`},
@@ -61,11 +61,11 @@ func TestSettingRequests(t *testing.T) {
 		{"set ehr --os linux", "", 0, "cpu", `"hyperv":false`},
 		{"set ehr --note= --add-tag db", "", 0, "labels", `"add_tags":["db"],"note":""`},
 		{"set ehr --cdrom none --cdrom /b.iso", "", 0, "cdrom? cdrom? cdrom cdrom", `"drive":1`},
-		{"stop-timeout ehr 1ms", "", exitUsage, "", "pollux: 1ms: give default, or a time between 1s and 24h, like 5m\n"},
+		{"stop-timeout ehr 1ms", "", exitUsage, "", "pollux: 1ms: specify default, or a time between 1s and 24h, like 5m\n"},
 		{"start-after ehr none", "", 0, "start-after", `"start_after":[]`},
 		{create + "--mode checkpoints --on-poweroff stop --start-after none --stop-timeout 2s", "", 0, "guests", `"on_panic":"restart","stop_ms":2000,"cpu"`},
 		{create + "--switch-control on --net lan", "", 0, "guests", `"switch_control":true`},
-		{create + "--switch-control on", "", exitUsage, "", "no network card"},
+		{create + "--switch-control on", "", exitUsage, "", "no NIC"},
 	} {
 		var requests []string
 		var bodies, out bytes.Buffer

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	objectiveHelp = "its objective: how long it may be without protection in a month, like 30m/month, or none"
-	cdromHelp     = "a drive with the image of a CD or DVD, a file on all hosts of the guest; or none, for an empty one. May be given twice"
+	objectiveHelp = "protection objective: maximum unprotected time per month, e.g. 30m/month, or none"
+	cdromHelp     = "ISO image for the CD-ROM drive, present on all hosts of the guest, or none for an empty drive; repeat for a second drive"
 )
 
 // guestSettings are the options of a guest that have nothing to do with where it comes from. `guest create` and `guest import` have them.
@@ -32,16 +32,16 @@ type guestSettings struct {
 func (s *guestSettings) flags(f *pflag.FlagSet) {
 	s.table = newSettingFlags(f, true)
 	f.Var(&s.objective, "unprotected-max", objectiveHelp)
-	f.StringVar(&s.memory, "memory", "256M", "memory, in bytes or with K, M, G")
-	f.IntVar(&s.spec.CPUs, "cpus", 1, "virtual CPUs")
+	f.StringVar(&s.memory, "memory", "256M", "memory (RAM) size, in bytes or with suffix K, M or G")
+	f.IntVar(&s.spec.CPUs, "cpus", 1, "number of vCPUs (processor cores), 1 to 64")
 	f.StringVar(&s.spec.CPU.Policy, "cpu", string(cpu.Pair), cpuHelp)
 	f.Var((*osOption)(&s.spec.CPU.HyperV), "os", osHelp)
 	f.Var(&cdromOption{to: &s.spec.CDROM}, "cdrom", cdromHelp)
 	f.Var((*driveBus)(&s.spec.CDROM.Bus), "cdrom-bus", driveBusHelp)
-	f.Var((*clockOption)(&s.spec.Clock), "clock", "what the hardware clock shows: utc, or localtime (the time zone of the host on which the guest starts), which a new guest of --os windows gets")
+	f.Var((*clockOption)(&s.spec.Clock), "clock", "hardware clock (RTC): utc, or localtime in the starting host's time zone, the default for a new guest with --os windows")
 	trustFlags(f, &s.spec.Trust)
-	f.BoolVar(&s.spec.Screen, "screen", false, "a screen, a keyboard and a mouse, which need firmware; a guest of --os windows gets them unless --screen=false is given")
-	f.BoolVar(&s.spec.Test, "test", false, "it is there to be tested: a fault that is injected needs no confirmation")
+	f.BoolVar(&s.spec.Screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; requires firmware; on by default with --os windows")
+	f.BoolVar(&s.spec.Test, "test", false, "mark as a test guest: fault injection needs no confirmation")
 }
 
 // described are the settings that the description of a machine has, too, with how pflag shows that they have no default of their own.
@@ -53,9 +53,7 @@ func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 	for name, none := range described {
 		o := f.Lookup(name)
 		o.DefValue = none
-		if none != "as described" {
-			o.Usage += " (otherwise as described)"
-		}
+		o.Usage += " (default: from the source VM)"
 	}
 }
 
@@ -145,8 +143,9 @@ func (flags settingFlags) apply(spec *pact.Spec) error {
 // guestSettingCommand is `pollux guest FLAG NAME VALUE`, an alias of `pollux guest set NAME --FLAG VALUE`.
 func (p *program) guestSettingCommand(s *api.Setting) *cobra.Command {
 	var o order
-	long := fmt.Sprintf("Set %s.\nThis is the same as --%s of \"pollux guest set\". It applies at once, also to a running guest.\n\n%s", strings.Replace(s.Help, ": ", ":\n", 1), s.Flag, s.Details)
-	cmd := p.mutation(s.Flag, s.Summary, strings.TrimSpace(long), &o, false, func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
+	long := fmt.Sprintf("%s%s.\n\n%s\n\nThis is the same as --%s of \"pollux guest set\". It takes effect immediately, even on a running guest.",
+		strings.ToUpper(s.Help[:1]), s.Help[1:], s.Details, s.Flag)
+	cmd := p.mutation(s.Flag, s.Summary, long, &o, false, func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 		value, err := s.Text.Parse(cmd.Flags().Arg(1))
 		if err != nil {
 			return nil, usagef("%w", err)

@@ -24,11 +24,8 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 		return
 	}
 	var tag string
-	cmd.Flags().StringVar(&tag, "tag", "", "all guests with this tag, in place of NAME")
-	if cmd.Long == "" {
-		cmd.Long = cmd.Short + "."
-	}
-	cmd.Long += "\n\nNAME may be several names with commas between them. Each guest's outcome is told, and one that fails does not keep the others back."
+	cmd.Flags().StringVar(&tag, "tag", "", "select all guests with this tag instead of NAME")
+	cmd.Long += "\n\nNAME can be a comma-separated list. The result is reported per guest, and one failure does not stop the others."
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case cmd.Name() == "switchover" && cmd.Flags().Changed("tag"):
@@ -54,7 +51,7 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 			return usagef("--tag is empty")
 		}
 		if i := slices.IndexFunc(alone, cmd.Flags().Changed); i >= 0 {
-			return usagef("--%s is for one guest at a time", alone[i])
+			return usagef("--%s applies to one guest at a time", alone[i])
 		}
 		q.Guests = strings.FieldsFunc(strings.Join(names, ","), func(r rune) bool { return r == ',' })
 		return p.orderSeveral(cmd, q)
@@ -112,25 +109,25 @@ func (p *program) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) 
 	}
 	does := q.Order + "s"
 	if q.Force {
-		does = "pulls the plug of"
+		does = "forces off"
 	}
 	yes, _ := cmd.Flags().GetBool("yes")
-	return confirmBy(cmd, yes, "their number", strconv.Itoa(len(q.Confirm)), fmt.Sprintf("This %s these guests: %s", does, strings.Join(q.Confirm, ", ")))
+	return confirmBy(cmd, yes, "the number of guests", strconv.Itoa(len(q.Confirm)), fmt.Sprintf("This %s these guests: %s", does, strings.Join(q.Confirm, ", ")))
 }
 
 func outcomeTable(w io.Writer, out *console.Several, q *console.SeveralRequest) {
-	good, bad := "done", "not done"
+	good, bad := "done", "failed"
 	switch {
 	case q.DryRun:
-		good, bad = "would be done", "would fail"
+		good, bad = "would succeed", "would fail"
 	case q.WaitSeconds < 0:
-		good = "ordered"
+		good = "requested"
 	}
 	rows := [][]string{{"NAME", "OUTCOME", "DETAIL"}}
 	for _, g := range out.Guests {
 		switch {
 		case g.Error != nil && (g.Error.Code == console.CodeTimeout || g.Error.Code == console.CodeUnknown):
-			rows = append(rows, []string{g.Guest, "not known", g.Error.Message})
+			rows = append(rows, []string{g.Guest, "unknown", g.Error.Message})
 		case g.Error != nil:
 			rows = append(rows, []string{g.Guest, bad, g.Error.Message})
 		case g.Primary != "":

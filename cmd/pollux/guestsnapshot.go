@@ -18,8 +18,8 @@ import (
 )
 
 func (p *program) guestSnapshotCommand() *cobra.Command {
-	cmd := commandGroup("snapshot", "Keep a guest as it is now, and go back to that", `A snapshot is a whole copy of a guest's disks as of one moment, with its memory if you wish, on one of its hosts. It costs the guest nothing
-once it is made, and no snapshot needs another one. It is lost with its host, so it is no backup.`)
+	cmd := commandGroup("snapshot", "Manage a guest's snapshots", `A snapshot is an independent, full point-in-time copy of a guest's disks, and optionally its memory, on one of its
+hosts. Once created, it does not slow the guest down. It is not a backup, because it is lost if that host is lost.`)
 	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand(), p.snapshotScheduleCommand()} {
 		c.ValidArgsFunction = p.completeGuests
 		cmd.AddCommand(p.withOutput(c))
@@ -33,14 +33,13 @@ func (p *program) snapshotCreateCommand() *cobra.Command {
 	var keep string
 	cmd := &cobra.Command{
 		Use:   "create NAME SNAPSHOT",
-		Short: "Make a snapshot of a guest's disks, or of disks and memory",
-		Long: `Make a snapshot of the disks of a guest that runs or is stopped. It is made and kept on the host with the replica, if there is one. If the
-guest's agent answers, it freezes the file systems for the last moment of the copy.
+		Short: "Create a snapshot of a guest",
+		Long: `The guest may be running or stopped. The snapshot is taken and stored on the replica's host if there is one. If the
+guest agent responds, it freezes the file systems briefly at the end of the copy.
 
-With --memory the snapshot has the memory of the running guest, too, so that a revert has it go on where it was. Nothing is frozen then.
-A guest without a replica stands still while its memory is gone through.`,
-		Example: `  pollux guest snapshot create ehr before-upgrade --keep 7d --note "version 12.3"`,
-		Args:    cobra.ExactArgs(2),
+With --memory, the snapshot includes the running guest's memory, so a revert resumes from that point. File systems are
+then not frozen. A guest without a replica is paused while its memory is saved.`,
+		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("keep") {
 				d, err := keepTime(keep)
@@ -57,7 +56,7 @@ A guest without a replica stands still while its memory is gone through.`,
 			warn(cmd, b.Warnings)
 			if r.DryRun || w.noWait {
 				return p.write(cmd.OutOrStdout(), b, func(out io.Writer) {
-					fmt.Fprintf(out, "%sguest %s gets the snapshot %s: %s\n", wouldBe(r.DryRun), b.Guest, r.Snapshot, needs(b))
+					fmt.Fprintf(out, "%sguest %s: snapshot %s: %s\n", wouldBe(r.DryRun), b.Guest, r.Snapshot, needs(b))
 				})
 			}
 			if p.output == formatTable {
@@ -72,17 +71,17 @@ A guest without a replica stands still while its memory is gone through.`,
 			}
 			for _, n := range all.Snapshots {
 				if n.Name == r.Snapshot && n.NotFrozen != "" {
-					warn(cmd, []string{"the snapshot has what a power failure would have left, because the file systems were not frozen: " + n.NotFrozen})
+					warn(cmd, []string{"the snapshot is only crash-consistent, because the file systems were not frozen: " + n.NotFrozen})
 				}
 			}
 			return p.writeSnapshots(cmd, all)
 		},
 	}
-	cmd.Flags().StringVar(&r.Note, "note", "", "what it is for")
-	cmd.Flags().StringVar(&keep, "keep", "", "delete it after this time, like 7d or 12h (default: never)")
-	cmd.Flags().BoolVar(&r.Memory, "memory", false, "keep the guest's memory, too")
-	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "don't ask the guest's agent to freeze its file systems")
-	cmd.Flags().StringVar(&r.Host, "host", "", "which of the guest's hosts makes and keeps it")
+	cmd.Flags().StringVar(&r.Note, "note", "", "description of the snapshot")
+	cmd.Flags().StringVar(&keep, "keep", "", "retention: delete the snapshot after this time, e.g. 7d or 12h (default: never)")
+	cmd.Flags().BoolVar(&r.Memory, "memory", false, "include the guest's memory (RAM and VM state)")
+	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	cmd.Flags().StringVar(&r.Host, "host", "", "host of the guest that creates and stores the snapshot")
 	w.flags(cmd, &r.DryRun)
 	return cmd
 }
@@ -91,7 +90,7 @@ A guest without a replica stands still while its memory is gone through.`,
 func keepTime(text string) (time.Duration, error) {
 	d, err := parseTime(text, uint64(restores.MaxKeep/(24*time.Hour)))
 	if err != nil || d <= 0 {
-		return 0, usagef("--keep %s: give a time like 7d or 12h, up to ten years", text)
+		return 0, usagef("--keep %s: expected a duration such as 7d or 12h, up to ten years", text)
 	}
 	return d, nil
 }
@@ -102,15 +101,13 @@ func (p *program) snapshotScheduleCommand() *cobra.Command {
 	var off bool
 	cmd := &cobra.Command{
 		Use:   "schedule NAME --when SCHEDULE --keep TIME",
-		Short: "Have a guest get snapshots at certain times",
-		Long: `Have a guest get a snapshot at certain times while it runs, and the first one at once. Each is deleted after --keep, but the newest
-stays until there is another. There is an alarm when one is not made. A guest has one schedule, which this replaces.`,
-		Example: `  pollux guest snapshot schedule ehr --when "daily 02:00" --keep 7d
-  pollux guest snapshot schedule ehr --off`,
+		Short: "Schedule automatic snapshots",
+		Long: `Takes the first snapshot immediately and the rest on schedule while the guest runs. Each is deleted after --keep, except
+the newest. A missed snapshot raises an alarm. This replaces the guest's existing schedule.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "") {
-				return usagef("give --keep and --when like %s, or else --off alone", schedule.Forms)
+				return usagef("specify --keep and --when (such as %s), or only --off", schedule.Forms)
 			}
 			if !off {
 				d, err := keepTime(keep)
@@ -133,12 +130,12 @@ stays until there is another. There is an alarm when one is not made. A guest ha
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.When, "when", "", "like "+schedule.Forms)
-	f.StringVar(&r.Zone, "zone", "", "the time zone of --when, like Europe/Berlin (default: this machine's)")
-	f.StringVar(&keep, "keep", "", "delete each after this time, like 7d or 12h")
-	f.BoolVar(&r.Memory, "memory", false, "keep the guest's memory, too")
-	f.BoolVar(&r.NoFreeze, "no-freeze", false, "don't ask the guest's agent to freeze its file systems")
-	f.BoolVar(&off, "off", false, "end the schedule; its snapshots stay until their time is over")
+	f.StringVar(&r.When, "when", "", "schedule, e.g. "+schedule.Forms)
+	f.StringVar(&r.Zone, "zone", "", "time zone for --when, e.g. Europe/Berlin (default: local)")
+	f.StringVar(&keep, "keep", "", "retention: delete each snapshot after this time, e.g. 7d or 12h")
+	f.BoolVar(&r.Memory, "memory", false, "include the guest's memory (RAM and VM state)")
+	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	f.BoolVar(&off, "off", false, "remove the schedule; existing snapshots are kept until they expire")
 	dryRunFlag(f, &r.DryRun)
 	return cmd
 }
@@ -146,11 +143,11 @@ stays until there is another. There is an alarm when one is not made. A guest ha
 // scheduleText says in one line how a guest's schedule for snapshots is.
 func scheduleText(s *console.SnapshotSchedule) string {
 	if s == nil {
-		return "no snapshots by a schedule"
+		return "no snapshot schedule"
 	}
 	text := fmt.Sprintf("snapshots %s; the next one is due at %s", s.Plan.Words(), minuteText(s.Next))
 	if f := s.Failure; f != nil {
-		text += fmt.Sprintf("; the last one has failed on %s: %s", f.Host, f.Error)
+		text += fmt.Sprintf("; the last one failed on %s: %s", f.Host, f.Error)
 	}
 	return plain.Text(text)
 }
@@ -158,7 +155,7 @@ func scheduleText(s *console.SnapshotSchedule) string {
 func (p *program) snapshotListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list NAME",
-		Short: "List a guest's snapshots, and the room that its hosts have left",
+		Short: "List a guest's snapshots and its hosts' free disk space",
 		Args:  cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			all, err := p.client().Snapshots(ctx, args[0])
@@ -174,18 +171,18 @@ func (p *program) snapshotRevertCommand() *cobra.Command {
 	var r restoring
 	cmd := &cobra.Command{
 		Use:   "revert NAME SNAPSHOT",
-		Short: "Give a stopped guest the disks and the memory of one of its snapshots",
-		Long: `Give a stopped guest the disks of one of its snapshots, as "pollux guest restore" does with a backup. The guest starts next on the host
-that has the snapshot. All snapshots stay, also later ones.
+		Short: "Revert a stopped guest to a snapshot",
+		Long: `Rolls back the guest's disks, as "pollux guest restore" does from a backup. The guest next starts on the host that
+stores the snapshot. All snapshots are kept, including later ones.
 
-If the snapshot has the guest's memory, the guest is suspended afterwards, and goes on where it was when it is started.`,
+If the snapshot includes memory, the guest is left suspended and resumes from that point when started.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Snapshot = args[1]
 			return p.restore(cmd, args[0], &r, p.client().Revert)
 		},
 	}
-	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "leave out the snapshot's memory, so that the guest boots")
+	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "do not restore the snapshot's memory, so the guest boots")
 	r.flags(cmd, false, true)
 	return cmd
 }
@@ -199,7 +196,7 @@ func (p *program) snapshotDeleteCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Snapshot, r.Operator, r.DryRun = args[1], operator(), isDryRun(cmd)
-			if _, err := confirm(cmd, yes || r.DryRun, "snapshot", r.Snapshot, fmt.Sprintf("%s can't go back to %s any more once that is deleted", args[0], r.Snapshot)); err != nil {
+			if _, err := confirm(cmd, yes || r.DryRun, "snapshot", r.Snapshot, fmt.Sprintf("%s cannot be reverted to %s after the snapshot is deleted", args[0], r.Snapshot)); err != nil {
 				return err
 			}
 			left, err := p.client().DeleteSnapshot(cmd.Context(), args[0], r)
@@ -209,14 +206,14 @@ func (p *program) snapshotDeleteCommand() *cobra.Command {
 			return p.writeSnapshots(cmd, left)
 		},
 	}
-	cmd.Flags().StringVar(&r.Host, "host", "", "the host that has it, if two have one of this name")
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask")
+	cmd.Flags().StringVar(&r.Host, "host", "", "host that stores the snapshot, if the name exists on two hosts")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return withDryRun(cmd)
 }
 
 func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) error {
 	return p.write(cmd.OutOrStdout(), all, func(w io.Writer) {
-		rows := [][]string{{"SNAPSHOT", "MADE", "HOST", "SIZE", "GUEST WAS", "MEMORY", "KEPT UNTIL", "NOTE"}}
+		rows := [][]string{{"SNAPSHOT", "CREATED", "HOST", "SIZE", "GUEST STATE", "MEMORY", "KEPT UNTIL", "NOTE"}}
 		for _, n := range all.Snapshots {
 			until := ""
 			if !n.Expires.IsZero() {
@@ -236,7 +233,7 @@ func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) err
 			fmt.Fprintf(w, "%s has %s free\n", h, bytesText(all.FreeBytes[h]))
 		}
 		for _, h := range all.Silent {
-			fmt.Fprintf(w, "%s does not answer: snapshots that it has are not listed, and are lost if it is\n", h)
+			fmt.Fprintf(w, "%s is not responding: its snapshots are not listed, and are lost if the host is lost\n", h)
 		}
 	})
 }
@@ -247,7 +244,7 @@ func memoryText(n console.Snapshot) string {
 	case !n.Memory:
 		return "no"
 	case n.PauseSeconds > 0:
-		return fmt.Sprintf("yes, stood still for %.0f ms", n.PauseSeconds*1000)
+		return fmt.Sprintf("yes, paused for %.0f ms", n.PauseSeconds*1000)
 	}
 	return "yes"
 }

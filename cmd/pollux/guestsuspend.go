@@ -13,48 +13,48 @@ import (
 
 func (p *program) guestSuspendCommand() *cobra.Command {
 	var o order
-	cmd := p.mutation("suspend", "Save a guest's memory on its hosts, and end it", `Have a guest stand still, and its primary and its replica each write its memory to a file beside its disks. Then it
-takes no memory and no processor, both hosts may be switched off, and either can resume it. "pollux guest status"
-shows how far they are. A host with less room than the guest has memory leads to a refusal, and the guest runs on.`, &o, true,
+	cmd := p.mutation("suspend", "Pause a guest and save its memory to disk (hibernate)", `Pauses the guest and saves its memory next to its disks on both hosts. It then uses no memory or CPU, both hosts can be
+powered off, and either can resume it. "pollux guest status" shows the progress. If a host has less free disk space than
+the guest has memory, the command fails and the guest keeps running.`, &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			return p.client().Suspend(ctx, name, console.SuspendRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
-	cmd.Flags().Bool("yes", false, "for several guests: confirm without being asked")
+	cmd.Flags().Bool("yes", false, "with several guests: do not prompt for confirmation")
 	return cmd
 }
 
 func (p *program) guestResumeCommand() *cobra.Command {
 	var o order
 	var host string
-	cmd := p.mutation("resume", "Have a suspended guest go on", `Have a suspended guest go on where it stood still. The host that ran it last does that; the other one if that host
-does not answer, or its copy of the memory is of no use. The guest is protected again once its replica is filled.`, &o, true,
+	cmd := p.mutation("resume", "Resume a suspended guest", `Wakes the guest on the host that last ran it, or on the other host if the first is unreachable or its saved memory is
+unusable. Protection returns once the replica is synchronized. Unlike "pollux guest start", this never boots a guest.`, &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			return p.client().Resume(ctx, name, console.ResumeRequest{Host: host, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
-	cmd.Flags().StringVar(&host, "host", "", "the host that is to resume it, if it can")
+	cmd.Flags().StringVar(&host, "host", "", "preferred host to resume on")
 	return cmd
 }
 
 func (p *program) guestDiscardMemoryCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("discard-memory", "Give up the memory of a suspended guest", `Give up the memory of a suspended guest. It is stopped then, as if its plug had been pulled when it was suspended:
-what it had not written to its disks is lost, and its next start is a boot.`, &o, false,
+	cmd := p.mutation("discard-memory", "Discard a suspended guest's saved memory", `The guest becomes stopped, as if it had lost power when it was suspended. Data not written to disk is lost, and the next
+start is a cold boot. Requires confirmation.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			typed, err := confirm(cmd, yes || o.dryRun, "guest", name, "This loses all that the guest has only in its memory")
+			typed, err := confirm(cmd, yes || o.dryRun, "guest", name, "This discards all data that exists only in the guest's memory")
 			if err != nil {
 				return nil, err
 			}
 			return p.client().DiscardMemory(ctx, name, console.DiscardMemoryRequest{Confirm: typed, Operator: operator(), DryRun: o.dryRun})
 		})
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
 // notSuspended refuses to change the disk of a suspended guest. Its other host would resume the guest, and overwrite the change.
 func notSuspended(disk string) error {
 	if memory := disks.Suspended(disk); memory != "" {
-		return fmt.Errorf("%s is the disk of a suspended guest, whose memory (%s) fits only what it holds now: resume and stop the guest first, or order `pollux guest discard-memory NAME`",
+		return fmt.Errorf("%s belongs to a suspended guest whose saved memory (%s) depends on its current contents: resume and stop the guest first, or run `pollux guest discard-memory NAME`",
 			plain.Shell(disk), plain.Shell(memory))
 	}
 	return nil

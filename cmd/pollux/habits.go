@@ -44,9 +44,9 @@ func takeHabits(c *cobra.Command, path string) {
 	f := c.Flags()
 	c.Aliases = append(c.Aliases, aliases[path]...)
 	for _, name := range granted[path] {
-		f.BoolFunc(name, "it is so anyway", func(value string) error {
+		f.BoolFunc(name, "always enabled", func(value string) error {
 			if value != "true" {
-				return errors.New("there is no other way")
+				return errors.New("it cannot be disabled")
 			}
 			return nil
 		})
@@ -62,53 +62,48 @@ func takeHabits(c *cobra.Command, path string) {
 	}
 }
 
-// habits are words that may mean something else here than elsewhere, and the command that is nearest, by the command that they are typed to. So
-// they are not carried out. What guests have, is also looked for without "guest".
-var habits = map[string]map[string]string{
-	"pollux": {
-		"guests": "guest list", "vms": "guest list", "snapshot": "guest snapshot create", "show": "guest show", "info": "status",
-		"backups": "backup list", "maintenance": "host maintenance on", "alarms": "alarm list", "alerts": "alert list", "users": "user list",
-		"node": "host list", "nodes": "host list", "hosts": "host list", "members": "host list", "cluster": "status", "health": "status", "readiness": "status", "log": "events", "logs": "events",
-	},
-	"pollux guest": {
-		"info": "guest show", "boot": "guest start", "run": "guest start", "poweron": "guest start", "power-on": "guest start", "failover": "guest switchover",
-		"poweroff": "guest stop", "power-off": "guest stop", "halt": "guest stop", "rollback": "guest snapshot revert",
-		"config": "guest status", "dominfo": "guest status", "domstate": "guest status", "dumpxml": "guest status",
-		"edit": "guest set", "setmem": "guest set", "setvcpus": "guest set", "attach-disk": "guest set", "attach-interface": "guest set", "resize": "guest set",
-		"snapshot-list": "guest snapshot list", "listsnapshot": "guest snapshot list", "snapshot-create-as": "guest snapshot create", "snapshot-revert": "guest snapshot revert",
-		"hibernate": "guest suspend", "save": "guest suspend", "managedsave": "guest suspend",
-		"undefine": "guest delete", "events": "events", "why": "why",
-	},
-	"pollux backup":      {"status": "backup list", "create": "guest backup", "run": "backup plan run", "now": "backup plan run", "cancel": "backup stop"},
-	"pollux backup plan": {"list": "backup list", "ls": "backup list", "show": "backup list", "add": "backup plan set", "create": "backup plan set", "delete": "backup plan remove"},
-	"pollux vm":          {"list": "guest list", "ls": "guest list", "create": "guest create", "start": "guest start", "stop": "guest stop", "migrate": "guest switchover"},
-	"pollux host": {
-		"status": "host show", "add": "token", "remove": "member remove",
-		"reboot": "host maintenance on", "shutdown": "host maintenance on", "poweroff": "host maintenance on", "evacuate": "host maintenance on", "drain": "host maintenance on",
-	},
-	"pollux member": {"list": "host list", "ls": "host list", "show": "host show", "add": "token"},
-	"pollux user":   {"passwd": "user password"},
-	"pollux alarm":  {"show": "alarm list"},
-	"pollux alert":  {"delete": "alert remove", "create": "alert add"},
+// similarCommands name the closest commands of other tools. Help shows them, so the search for an unknown command finds them.
+var similarCommands = map[string]string{
+	"disk import":           "qemu-img convert, qm importdisk",
+	"events":                "govc events, govc logs",
+	"guest agent":           "virsh guestinfo, virsh domfsfreeze, virsh domfsthaw, qm guest cmd",
+	"guest backup":          "virsh backup-begin, Proxmox vzdump",
+	"guest balloon":         "virsh setmem",
+	"guest cancel":          "virsh domjobabort",
+	"guest cdrom":           "virsh change-media, govc device.cdrom.insert",
+	"guest console":         "qm terminal",
+	"guest create":          "virsh define, virt-install, govc vm.create",
+	"guest delete":          "virsh undefine, qm destroy, govc vm.destroy",
+	"guest import":          "virt-v2v, qm importovf, govc import.ova",
+	"guest note":            "virsh desc",
+	"guest restore":         "Proxmox qmrestore",
+	"guest screen":          "virsh vncdisplay, virsh domdisplay, qm vncproxy",
+	"guest set":             "virsh edit, virsh setvcpus, virsh setmaxmem, virsh attach-disk, virsh attach-interface, virsh blockresize, qm resize, govc vm.change",
+	"guest snapshot revert": "qm rollback",
+	"guest start":           "govc vm.power -on",
+	"guest status":          "virsh dominfo, virsh domstate, virsh dumpxml, qm config, govc vm.info",
+	"guest stop":            "virsh shutdown, govc vm.power -off, systemctl poweroff",
+	"guest suspend":         "virsh save, virsh managedsave",
+	"host list":             "pvecm nodes",
+	"host show":             "virsh nodeinfo, govc host.info",
+	"load":                  "virsh domstats, virt-top, esxtop",
+	"member remove":         "pvecm delnode, govc host.remove",
+	"token":                 "pvecm add, govc host.add",
 }
 
-const noReboot = "`pollux guest stop NAME` and `pollux guest start NAME` do that. `pollux guest reset NAME` is the reset button, which does not ask the guest's system"
+const noReboot = "use `pollux guest stop NAME`, then `pollux guest start NAME`. `pollux guest reset NAME` is a hard reset without a shutdown"
 
 // otherwise are words about guests for which the name of one command would be a wrong answer.
 var otherwise = map[string]string{
 	"reboot":    noReboot,
 	"restart":   noReboot,
-	"destroy":   "`pollux guest stop NAME --force` pulls its plug, as virsh does; `pollux guest delete NAME` removes it, as qm does",
-	"pause":     "`pollux guest suspend NAME` has it stand still, and saves its memory",
-	"rename":    "a guest keeps its name. `pollux guest clone NAME NEWNAME` makes a copy under another one",
-	"autostart": "a guest that was started is started again by itself until it is stopped. `pollux guest start-after` says in which order",
+	"destroy":   "`pollux guest stop NAME --force` powers a guest off, as in virsh; `pollux guest delete NAME` deletes it, as in qm",
+	"rename":    "guests cannot be renamed. `pollux guest clone NAME NEWNAME` creates a clone with a new name",
+	"autostart": "a started guest restarts automatically until you stop it. `pollux guest start-after` sets the start order",
 }
 
 // habitualFlags are the answers to other tools' options, by the command where that matters.
 var habitualFlags = map[string]string{
-	"guest delete --force": "`--yes` confirms it. A guest that runs is ended first, by `pollux guest stop NAME --force`",
-	"guest create --name":  "the name needs no option: `pollux guest create NAME`",
+	"guest delete --force": "use `--yes` to confirm. Stop a running guest first with `pollux guest stop NAME --force`",
+	"guest create --name":  "the name is an argument: `pollux guest create NAME`",
 }
-
-// nearestFlags are other tools' options, and ours that is nearest.
-var nearestFlags = map[string]string{"json": "-o json", "yaml": "-o yaml", "output-format": "-o json", "version": "pollux version", "force": "--yes"}

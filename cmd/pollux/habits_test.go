@@ -11,11 +11,11 @@ import (
 func TestWhatIsTypedByHabit(t *testing.T) {
 	t.Setenv(socketVariable, filepath.Join(t.TempDir(), "nobody"))
 	for typed, want := range map[string]string{
-		"guest start":                           "NAME is missing. It is `pollux guest start NAME`",
-		"guest status first b c":                "\"b c\" is too much. It is `pollux guest status NAME`",
-		"guest reboot ehr":                      "`pollux guest reset NAME` is the reset button, which does not ask",
-		"destroy ehr":                           "`pollux guest stop NAME --force` pulls its plug",
-		"guest rename a b":                      "a guest keeps its name",
+		"guest start":                           "NAME is missing. Usage: `pollux guest start NAME`",
+		"guest status first b c":                "unexpected argument \"b c\". Usage: `pollux guest status NAME`",
+		"guest reboot ehr":                      "`pollux guest reset NAME` is a hard reset without a shutdown",
+		"destroy ehr":                           "`pollux guest stop NAME --force` powers a guest off",
+		"guest rename a b":                      "guests cannot be renamed",
 		"dominfo ehr":                           "did you mean `pollux guest status NAME`?",
 		"suspend ehr":                           "did you mean `pollux guest suspend NAME`?",
 		"rm ehr":                                "did you mean `pollux guest delete NAME`?",
@@ -26,29 +26,30 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 		"guest stop ehr --timeout 60":           "did you mean 60s?",
 		"guest stop ehr --froce":                "did you mean `--force`?",
 		"guest reset ehr --force":               "did you mean `--yes`?",
-		"guest migrate ehr b --live=false":      "there is no other way",
-		"guest create --name g":                 "the name needs no option",
+		"guest migrate ehr b --live=false":      "it cannot be disabled",
+		"guest create --name g":                 "the name is an argument",
 		"guest create g --ram 2048":             "did you mean 2048M?",
 		"guest create g --memory 1.5G":          "did you mean 1536M?",
-		"guest set g --disk-size 0=+10G":        "the whole one, not what is added",
-		"guest create g --kernel k --disk 400T": "a disk has 64 TiB at most",
-		"user create anna":                      "--role is needed",
+		"guest set g --disk-size 0=+10G":        "the total size, not an increment",
+		"guest create g --kernel k --disk 400T": "the maximum disk size is 64 TiB",
+		"user create anna":                      "--role is required",
 		"nodes":                                 "did you mean `pollux host list`?",
 		"guest strat first":                     "did you mean `pollux guest start NAME`?",
 		"guest rollback ehr":                    "did you mean `pollux guest snapshot revert NAME SNAPSHOT`?",
+		"host shutdown b":                       "did you mean `pollux host maintenance on HOST`?",
 		"host reboot b":                         "did you mean `pollux host maintenance on HOST`?",
 		"host maintenance b":                    "did you mean `pollux host maintenance on b`, or off?",
 		"logs":                                  "did you mean `pollux events`?",
-		"guest delete first --force":            "`--yes` confirms it. A guest that runs is ended first",
+		"guest delete first --force":            "use `--yes` to confirm. Stop a running guest first",
 		"events --force":                        "unknown flag: --force\n",
 		"nonsense":                              "unknown command \"nonsense\" for \"pollux\"\n",
-		"user add anna":                         "--role is needed, one of viewer",
-		"user add anna --role king":             "--role king: give one of viewer",
+		"user add anna":                         "--role is required, one of viewer",
+		"user add anna --role king":             "--role king: expected one of viewer",
 		"guest create g --kernel k --disk 40":   "did you mean 40G?",
-		"guest create g --kernel k --disk red":  `"red" is unknown; known are size`,
+		"guest create g --kernel k --disk red":  `unknown option "red"; valid options: size`,
 		"guest create g --kernel k --net virtio,bridge=lan": `"virtio" is unknown`,
-		"guest create g --kernel k --net uso":               "bridge=NAME is needed",
-		"guest create g --kernel k --disk size=":            "give a size like",
+		"guest create g --kernel k --net uso":               "bridge=NAME is required",
+		"guest create g --kernel k --disk size=":            "expected a size such as",
 	} {
 		p := &program{}
 		root := p.rootCommand()
@@ -68,21 +69,6 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 	for word := range otherwise {
 		if c, _, _ := root.Find([]string{"guest", word}); c.Name() != "guest" {
 			t.Errorf("guest %s is a command", word)
-		}
-	}
-	for at, words := range habits {
-		cmd, rest, err := root.Find(strings.Fields(at)[1:])
-		if err != nil || len(rest) > 0 {
-			t.Errorf("there is no %s", at)
-			continue
-		}
-		for word, path := range words {
-			if found := meant(root, cmd, word); found == nil || found.CommandPath() != "pollux "+path {
-				t.Errorf("%s %s: there is no %q", at, word, path)
-			}
-			if own, _, err := cmd.Find([]string{word}); err == nil && own != cmd {
-				t.Errorf("%s %s is a command", at, word)
-			}
 		}
 	}
 }

@@ -17,13 +17,12 @@ func (p *program) hostShutdownCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "host-shutdown",
-		Short: "End the guests of this host in order, before it is switched off",
-		Long: `End what guests have on this host, which is about to be switched off: those that are protected go to their replicas,
-the others shut down and start again when the host is back. It returns when none is left.
+		Short: "Move or stop this host's guests before power-off",
+		Long: `Protected guests are switched over to their replicas. The others are shut down and restart when the host returns. The
+command waits until no guest is left.
 
-systemd needs no such order: the daemon asks it whether the machine shuts down. With another init system it belongs
-before the end of the daemon where the machine is halted or rebooted. If the machine is not switched off after all,
-start the daemon anew.`,
+Under systemd this happens automatically. With another init system, run the command before stopping the daemon during a
+halt or reboot. If you do not power off the host after all, restart the daemon.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := p.client()
@@ -31,7 +30,7 @@ start the daemon anew.`,
 			if err != nil {
 				return err
 			}
-			typed, err := confirm(cmd, yes || o.dryRun, "machine", host, "This ends all guests on "+host+" that can't go on elsewhere")
+			typed, err := confirm(cmd, yes || o.dryRun, "host", host, "This shuts down all guests on "+host+" that cannot move to another host")
 			if err != nil {
 				return err
 			}
@@ -42,17 +41,17 @@ start the daemon anew.`,
 				}
 				switch {
 				case o.dryRun:
-					fmt.Fprintf(w, "would be done: all guests leave %s, or end\n", r.Host)
+					fmt.Fprintf(w, "dry run: move or shut down all guests on %s\n", r.Host)
 				case o.noWait:
-					fmt.Fprintf(w, "%s ends its guests\n", r.Host)
+					fmt.Fprintf(w, "%s is moving or shutting down its guests\n", r.Host)
 				default:
-					fmt.Fprintf(w, "no guest is left on %s: it can be switched off\n", r.Host)
+					fmt.Fprintf(w, "no guest is left on %s: it can be powered off\n", r.Host)
 				}
 			})
 		},
 	}
 	o.flags(cmd, true)
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return p.withOutput(cmd)
 }
 

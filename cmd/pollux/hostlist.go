@@ -12,7 +12,7 @@ import (
 func (p *program) hostListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "list",
-		Short: "List the hosts and the witness",
+		Short: "List cluster members (nodes): hosts and the witness",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			s, err := p.client().Status(ctx)

@@ -15,16 +15,16 @@ import (
 func (p *program) guestHostsCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("hosts", "Give a guest other hosts", `Say anew on which hosts the guest may run and have its replica, in order of preference, as --hosts of "pollux guest create" does. The
-guest goes on meanwhile. Where its replica's host leaves, its disks are copied to the new one while the old one still protects it. The command
-waits for that, and "pollux status" shows how far it is; the move goes on if the command is interrupted, and another list calls it off. Then the guest
-is without protection until its memory has been copied; "pollux guest protect" waits for that.
-A host that runs the guest, or has its only current disk, can't leave. The copy on one that leaves is kept, and "pollux guest status" names its
-directory.
+	cmd := p.mutation("hosts", "Change the hosts of a guest and its replica", `List the hosts in order of preference. The guest keeps running. You cannot remove the host that runs it or has its only
+current disk copy. A guest in the pool leaves the pool.
 
-With one host left the guest has no protection, and an alarm says so. At a terminal this has to be confirmed. A guest of the pool leaves it.
+To relocate the replica, the disks are copied to the new host while the old replica still protects the guest. The
+command waits for this, and "pollux status" shows the progress. The move continues if you interrupt the command; setting
+another host list cancels it. The guest is then unprotected until its memory is synchronized; use "pollux guest protect"
+to wait for that. The old disk copy is kept, and "pollux guest status" shows its directory.
 
-  pollux guest hosts ehr a,c`, &o, true,
+A guest with only one host is unprotected and raises an alarm. On a terminal this requires confirmation; scripts are not
+prompted.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			hosts := strings.Split(cmd.Flags().Arg(1), ",")
 			if err := p.confirmHosts(ctx, cmd, name, hosts, yes || o.dryRun); err != nil {
@@ -32,7 +32,7 @@ With one host left the guest has no protection, and an alarm says so. At a termi
 			}
 			return p.client().SetHosts(ctx, name, console.SetHostsRequest{Hosts: hosts, Operator: operator(), DryRun: o.dryRun, Wait: o.waiting()})
 		})
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	cmd.Use, cmd.Args = "hosts NAME HOST[,HOST…]", cobra.ExactArgs(2)
 	return cmd
 }
@@ -61,7 +61,7 @@ func (p *program) confirmAlone(ctx context.Context, cmd *cobra.Command, name, ho
 	if err != nil || readiness.IsAlone(&g.Assignment) {
 		return err
 	}
-	_, err = confirm(cmd, false, "guest", name, fmt.Sprintf("This takes the guest's protection away: with %s as its only host it ends when %s fails", host, host))
+	_, err = confirm(cmd, false, "guest", name, fmt.Sprintf("This removes the guest's protection: with %s as its only host, it goes down if %s fails", host, host))
 	return err
 }
 
@@ -69,11 +69,12 @@ func (p *program) memberReplaceCommand() *cobra.Command {
 	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "replace OLD NEW",
-		Short: "Put another host into a host's place, for all its guests",
-		Long: `Put another host into a host's place: all guests that have the old one among their hosts get the new one instead, while they run. Guests
-that run on the old one are switched over. One guest after the other gets its new copy, which may take hours. Then the old one is taken out
-of the cluster. The new one must be a member already ("pollux token", "pollux join"). What can't be done yet is named; give the order again
-once that is put right. --dry-run tells what would be done.`,
+		Short: "Replace a host with another for all its guests",
+		Long: `NEW replaces OLD in the host list of every guest, while the guests run. Guests running on OLD are switched over.
+Replicas are moved one at a time, which can take hours. Finally OLD is removed from the cluster. NEW must already be a
+member: see "pollux token" and "pollux join".
+
+Exit code 9 means that some steps remain. Fix the reported problems and run the command again.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := console.ReplaceMemberRequest{By: args[1], Operator: operator(), DryRun: true}
@@ -84,7 +85,7 @@ once that is put right. --dry-run tells what would be done.`,
 			warn(cmd, plan.Warnings)
 			if dryRun {
 				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) {
-					fmt.Fprintln(w, "would be done:")
+					fmt.Fprintln(w, "dry run:")
 					moves(w, plan.Guests)
 					lostWith(w, plan.LostWithIt)
 				})
@@ -95,7 +96,7 @@ once that is put right. --dry-run tells what would be done.`,
 				}
 			}
 			lostWith(cmd.ErrOrStderr(), plan.LostWithIt)
-			if q.Confirm, err = confirm(cmd, yes, "machine", args[0], fmt.Sprintf("This takes %s out of the cluster for good, once no guest needs it", args[0])); err != nil {
+			if q.Confirm, err = confirm(cmd, yes, "member", args[0], fmt.Sprintf("This permanently removes %s from the cluster once no guest needs it", args[0])); err != nil {
 				return err
 			}
 			q.DryRun = false
@@ -106,7 +107,7 @@ once that is put right. --dry-run tells what would be done.`,
 			err = p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
 				moves(w, r.Guests)
 				if r.Removed {
-					fmt.Fprintf(w, "%s is no member any more\n", r.Old)
+					fmt.Fprintf(w, "%s is no longer a member\n", r.Old)
 				}
 			})
 			if err == nil && !r.Removed {
@@ -115,7 +116,7 @@ once that is put right. --dry-run tells what would be done.`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	dryRunFlag(cmd.Flags(), &dryRun)
 	return p.withOutput(cmd)
 }

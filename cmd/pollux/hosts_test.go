@@ -67,7 +67,7 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 				}
 			}
 			code := p.execute(context.Background(), root, append(strings.Fields("guest "+line), "--socket", socket))
-			if asked := strings.Contains(said.String(), "takes the guest's protection away"); code != c.code || asked != c.asked || (ordered != "") != c.done {
+			if asked := strings.Contains(said.String(), "removes the guest's protection"); code != c.code || asked != c.asked || (ordered != "") != c.done {
 				t.Errorf("%s: exit code %d, ordered %q, %s%s", c.name+": "+line, code, ordered, &out, &said)
 			}
 		}

@@ -14,8 +14,8 @@ import (
 
 // identityFlags are the options that say what a machine tells of itself.
 func identityFlags(f *pflag.FlagSet, i *pact.Identity) {
-	f.Var((*uuidOption)(&i.UUID), "uuid", "the machine's UUID (without it one that is always the same for this guest)")
-	f.Var((*identityOption)(i), "smbios", "NAME=TEXT: what the machine says of itself: serial=ABC123, manufacturer, product, board-serial and others; may be repeated")
+	f.Var((*uuidOption)(&i.UUID), "uuid", "SMBIOS UUID (default: a stable UUID for this guest)")
+	f.Var((*identityOption)(i), "smbios", "set an SMBIOS field, NAME=TEXT, e.g. serial=ABC123; repeatable")
 }
 
 // uuidOption is pact.Identity.UUID as an option.
@@ -47,7 +47,7 @@ func (i *identityOption) String() string {
 func (i *identityOption) Set(v string) error {
 	name, text, ok := strings.Cut(v, "=")
 	if !ok {
-		return fmt.Errorf("give a name and a text, like serial=ABC123")
+		return fmt.Errorf("expected NAME=TEXT, such as serial=ABC123")
 	}
 	return (*pact.Identity)(i).Set(name, text)
 }

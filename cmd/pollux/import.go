@@ -58,21 +58,19 @@ func (p *program) guestImportCommand() *cobra.Command {
 	var o importer
 	cmd := &cobra.Command{
 		Use:   "import NAME DESCRIPTION",
-		Short: "Make a guest from a machine of another hypervisor",
-		Long: `Make a guest from the description of a virtual machine:
+		Short: "Import a VM from another hypervisor",
+		Long: `DESCRIPTION is the configuration of the source VM:
 
-  libvirt, KVM           what "virsh dumpxml --inactive NAME" prints
-  VMware, VirtualBox     an OVA, the OVF of an unpacked one, or a .vmx with its disks beside it
-  oVirt, RHV             an OVA or OVF
-  Proxmox                what "qm config NUMBER" prints, with copies of its disks beside it
+  libvirt, KVM        the output of "virsh dumpxml --inactive NAME"
+  VMware, VirtualBox  an OVA, an OVF, or a .vmx file next to its disks
+  oVirt, RHV          an OVA or OVF
+  Proxmox             the output of "qm config NUMBER", next to copies of the disks
 
-Its disks are read into raw disks on this host, on which the guest then starts first; the images stay as they are.
-Shut the machine down before. Windows needs drivers for the guest's disks and network cards: --virtio-win puts them in.
+Shut down the source VM first. Its disks are converted to raw disks on this host, where the guest first starts. The
+source images are not modified. Windows needs disk and NIC drivers, which --virtio-win installs.
 
-First comes a table of what the guest gets, and of all that is different there. --dry-run ends with that. It needs neither
-a daemon nor KVM, so it can be tried anywhere.
-
-  pollux guest import ehr /srv/ehr.xml --bridge default=lan --dry-run`,
+The command first prints the guest's configuration and all differences from the source VM. --dry-run stops there, and
+needs neither a daemon nor KVM.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return p.importGuest(cmd, args[0], args[1], &o)
@@ -80,19 +78,19 @@ a daemon nor KVM, so it can be tried anywhere.
 	}
 	f := cmd.Flags()
 	configFlag(cmd, &o.path)
-	f.StringSliceVar(&o.hosts, "hosts", nil, "hosts that may hold a copy; this one comes first (where the cluster has two: both)")
-	f.StringToStringVar(&o.bridges, "bridge", nil, "NETWORK=BRIDGE: what a network of the description is here; otherwise the bridge of that name. Also NETWORK/PORTGROUP, NETWORK/VLAN, or a card's number")
-	f.StringToStringVar(&o.macs, "mac", nil, "CARD=ADDRESS: another MAC address for a network card, by its number")
-	f.StringToStringVar(&o.images, "image", nil, "DISK=FILE: where the image of a disk is, by the disk's name in the description")
-	f.StringVar(&o.machine.Machine, "machine", "", "which machine, where the description has several")
-	f.StringVar(&o.machine.Configuration, "configuration", "", "which size of the machine, where an OVF offers several (otherwise its default)")
-	f.StringVar(&o.kernel, "kernel", "", "boot this kernel, with the description's initrd and command line, where there is no UEFI boot loader on the disk")
+	f.StringSliceVar(&o.hosts, "hosts", nil, "hosts for the guest and its replica; this host comes first (default: both hosts of a pair)")
+	f.StringToStringVar(&o.bridges, "bridge", nil, "map a source network to a bridge: NETWORK=BRIDGE, where NETWORK can also be NETWORK/PORTGROUP, NETWORK/VLAN or a NIC number (default: the bridge of the same name)")
+	f.StringToStringVar(&o.macs, "mac", nil, "set a NIC's MAC address: NUMBER=ADDRESS")
+	f.StringToStringVar(&o.images, "image", nil, "set a disk's image file: DISK=FILE, using the disk's name in the description")
+	f.StringVar(&o.machine.Machine, "machine", "", "VM to import if the description contains several")
+	f.StringVar(&o.machine.Configuration, "configuration", "", "deployment configuration if the OVF offers several (default: the OVF's)")
+	f.StringVar(&o.kernel, "kernel", "", "boot this kernel with the description's initrd and command line, for disks without a UEFI boot loader")
 	virtioWinFlag(f, &o.virtioWin)
-	f.Var(&o.diskBus, "disk-bus", "what the disks are to the guest: virtio, or nvme, for which Windows has a driver of its own")
+	f.Var(&o.diskBus, "disk-bus", "disk bus: virtio, or nvme, for which Windows has a built-in driver")
 	o.settings.importFlags(f)
 	o.given = f.Changed
 	identityFlags(f, &o.identity)
-	f.BoolVar(&o.start, "start", false, "start it at once")
+	f.BoolVar(&o.start, "start", false, "start the guest immediately")
 	dryRunFlag(f, &o.dryRun)
 	return p.withOutput(cmd)
 }
@@ -216,7 +214,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 	if err := errors.Join(names.Guest(name), asked.Validate()); err != nil {
 		return nil, usagef("%w", err)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "No daemon answers here: whether the cluster's hosts can run the guest, and whether its name and addresses are free, shows at the import.")
+	fmt.Fprintln(cmd.ErrOrStderr(), "No daemon is responding: host compatibility and name or address conflicts are checked only during the actual import.")
 	return m.guest(name), nil
 }
 
@@ -263,7 +261,7 @@ func thisHostFirst(ctx context.Context, c *console.Client, hosts []string, self 
 		}
 	}
 	if !slices.Contains(hosts, self) {
-		return nil, usagef("--hosts %s: this host, %s, must be one of them, since the disks are read here", strings.Join(hosts, ","), self)
+		return nil, usagef("--hosts %s: must include this host, %s, because the disks are imported here", strings.Join(hosts, ","), self)
 	}
 	others := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == self })
 	return append([]string{self}, others...), nil
@@ -276,7 +274,7 @@ func stillPossible(ctx context.Context, c *console.Client, r console.CreateReque
 		return err
 	}
 	if q := s.Quorum; q.Reachable < q.Needed {
-		return console.Errorf(console.CodeNoQuorum, "%d of %d voters answer, and %d are needed to make the guest", q.Reachable, q.Voters, q.Needed)
+		return console.Errorf(console.CodeNoQuorum, "no quorum: %d of %d voters are reachable, and %d are required to create the guest", q.Reachable, q.Voters, q.Needed)
 	}
 	_, err = c.Create(ctx, r)
 	return err
@@ -286,14 +284,14 @@ func stillPossible(ctx context.Context, c *console.Client, r console.CreateReque
 // read and the guest can be made. What is read of them until then stays when it fails, and the same command goes on with it.
 func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, possible func() error) (made []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the guest's directory: %w", err)
+		return nil, fmt.Errorf("create the guest's directory: %w", err)
 	}
 	images := make([]diskimage.Several, len(m.images))
 	var some []diskimage.Several
 	for i, from := range m.images {
 		target := filepath.Join(dir, fmt.Sprintf("disk%d.raw", i))
 		if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s is there already, perhaps of an earlier guest of this name: move it away", target)
+			return nil, fmt.Errorf("%s already exists, possibly from an earlier guest of this name: move it away", target)
 		}
 		images[i] = diskimage.Several{Image: from.source, Path: target, Options: diskimage.Options{Format: from.format, Member: from.member, Manifest: m.manifest}}
 		if from.source != "" { // otherwise it begins empty, and is made by the first start
@@ -337,7 +335,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 	}
 	if err != nil {
 		if slices.ContainsFunc(ready, (*diskimage.Prepared).Stays) {
-			err = fmt.Errorf("%w. Disks that are read already stay in %s: the same command goes on with them", err, dir)
+			err = fmt.Errorf("%w. Disks already imported remain in %s: run the same command to resume", err, dir)
 		}
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func (m *move) planBoot(ctx context.Context) error {
 		case boot == "": // nobody sees it before the disk is read
 			return nil
 		case boot == diskimage.BootsEFI:
-			m.left[i].Why = "the guest boots through UEFI. The disk " + from.name + " has an EFI partition: the boot loader must be there as EFI/BOOT/BOOTX64.EFI"
+			m.left[i].Why = "the guest boots with UEFI. Disk " + from.name + " has an EFI partition, which must contain the boot loader as EFI/BOOT/BOOTX64.EFI"
 			return nil
 		case boot == diskimage.BootsNoEFI && without == "":
 			without = from.name
@@ -36,6 +36,6 @@ func (m *move) planBoot(ctx context.Context) error {
 		return nil
 	}
 	how := m.left[i].Why
-	m.left[i].Why = fmt.Sprintf("the disk %s has no EFI partition, so the import refuses the machine: %s", without, how)
-	return fmt.Errorf("the disk %s has no EFI partition, so the guest would not boot: %s", without, how)
+	m.left[i].Why = fmt.Sprintf("disk %s has no EFI partition, so the VM cannot be imported: %s", without, how)
+	return fmt.Errorf("disk %s has no EFI partition, so the guest would not boot: %s", without, how)
 }

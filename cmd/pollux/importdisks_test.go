@@ -48,7 +48,7 @@ func TestDisksOfAMachineComeTogether(t *testing.T) {
 	}
 	// Hours later the cluster can't make the guest any more.
 	gone := errors.New("no majority")
-	if made, err := importDisks(t.Context(), io.Discard, dir, m, func() error { return gone }); !errors.Is(err, gone) || len(made) != 0 || !strings.Contains(err.Error(), "the same command goes on") {
+	if made, err := importDisks(t.Context(), io.Discard, dir, m, func() error { return gone }); !errors.Is(err, gone) || len(made) != 0 || !strings.Contains(err.Error(), "the same command to resume") {
 		t.Fatalf("without a majority %v were made: %v", made, err)
 	}
 	made, err := importDisks(t.Context(), io.Discard, dir, m, possible)

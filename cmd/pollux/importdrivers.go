@@ -12,7 +12,7 @@ import (
 )
 
 func virtioWinFlag(f *pflag.FlagSet, iso *string) {
-	f.StringVar(iso, "virtio-win", "", "ISO of virtio-win: put its disk and network drivers into the Windows that is imported")
+	f.StringVar(iso, "virtio-win", "", "virtio-win ISO image from which to install disk and network drivers into the imported Windows")
 }
 
 // planDrivers has the first disk get drivers from an ISO, if one is named.
@@ -21,13 +21,13 @@ func (m *move) planDrivers(iso string) error {
 		return nil
 	}
 	if len(m.images) == 0 || m.images[0].source == "" {
-		return usagef("--virtio-win: the machine's first disk has no image, so there is no Windows to put drivers into")
+		return usagef("--virtio-win: the source VM's first disk has no image to install drivers into")
 	}
 	if err := drivers.Check(iso); err != nil {
 		return fmt.Errorf("--virtio-win: %w", err)
 	}
 	m.virtioWin, m.left = iso, domain.WithDiskDriver(m.left)
-	m.leave("drivers", "those of %s are put into the disk %s when it has been read. Only then does it show whether its Windows takes them", iso, m.images[0].name)
+	m.leave("drivers", "drivers from %s are installed on disk %s after it is imported. Compatibility with its Windows is checked only then", iso, m.images[0].name)
 	return nil
 }
 

@@ -22,7 +22,7 @@ func describedIn(path string) (string, error) {
 	}
 	files, err := os.ReadDir(path)
 	if err != nil {
-		return "", fmt.Errorf("look for a machine's description: %w", err)
+		return "", fmt.Errorf("search for a VM description: %w", err)
 	}
 	var found []string
 	for _, f := range files {
@@ -32,7 +32,7 @@ func describedIn(path string) (string, error) {
 	}
 	hyperV, _ := filepath.Glob(filepath.Join(escapeGlob(path), "Virtual Machines", "*.vmcx")) // an error is one of the pattern
 	if found = append(found, hyperV...); len(found) != 1 {
-		return "", usagef("%s is a folder with %d descriptions of machines (.ova, .ovf, .vmx, .xml, .conf): name one. %s", path, len(found), strings.Join(found, ", "))
+		return "", usagef("directory %s contains %d VM descriptions (.ova, .ovf, .vmx, .xml, .conf): specify one. %s", path, len(found), strings.Join(found, ", "))
 	}
 	return found[0], nil
 }
@@ -61,9 +61,9 @@ func isArchive(path string) bool {
 func notDescription(path string) string {
 	switch strings.ToLower(filepath.Ext(path)) {
 	case ".vmdk", ".vhd", ".vhdx", ".qcow2", ".vdi", ".raw", ".img", ".iso":
-		return "it is an image of a disk, not the description of a machine: read it in with `pollux disk import`, and make the guest with `pollux guest create`"
+		return "this is a disk image, not a VM description: convert it with `pollux disk import`, then run `pollux guest create`"
 	case ".mf", ".cert", ".nvram", ".vmsd", ".vmxf", ".vmem":
-		return "it only belongs to a machine: name its description (.ovf, .vmx)"
+		return "this is an auxiliary file of a VM: specify its description (.ovf, .vmx)"
 	}
 	return ""
 }
@@ -88,7 +88,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		to = *o.host
 	}
 	var steps []string
-	bios := "One of generation 1 boots through a BIOS, and needs an EFI partition first"
+	bios := "A generation 1 VM boots with a BIOS and needs an EFI partition first"
 	create := []string{"pollux", "guest", "create", name, "--firmware", "uefi", "--memory", "SIZE", "--cpus", "NUMBER"}
 	if o.virtioWin != "" {
 		create = append(create, "--os", "windows")
@@ -104,7 +104,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 					size = fmt.Sprint(i.SizeBytes)
 				}
 				if boot, err := diskimage.FindBoot(ctx, d, diskimage.Options{}); err == nil && boot == diskimage.BootsNoEFI && len(steps) == 1 {
-					bios = fmt.Sprintf("%s has no EFI partition. If the machine boots from it: %s", d, domain.BootAdvice(""))
+					bios = fmt.Sprintf("%s has no EFI partition. If it is the boot disk: %s", d, domain.BootAdvice(""))
 				}
 				create = append(create, "--disk", "size="+size)
 			}
@@ -115,6 +115,6 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		create = append(create, "--disk", "size=SIZE")
 	}
 	steps = append(steps, plain.Shell(append(create, "--net", "bridge=BRIDGE,mac=ADDRESS")...))
-	return errors.New(path + ": only Hyper-V reads its own descriptions, but its disks are taken. What the machine has, `Get-VM NAME | Format-List Generation, ProcessorCount, MemoryStartup` and " +
-		"`Get-VMNetworkAdapter NAME` say there. " + bios + ". The disk that it boots from becomes disk0:\n" + strings.Join(steps, "\n"))
+	return errors.New(path + ": Hyper-V configuration files cannot be imported, but the disks can. " +
+		"In Hyper-V, show the VM's hardware with `Get-VM NAME | Format-List Generation, ProcessorCount, MemoryStartup` and `Get-VMNetworkAdapter NAME`. " + bios + ". Import the boot disk as disk0:\n" + strings.Join(steps, "\n"))
 }

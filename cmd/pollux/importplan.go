@@ -80,7 +80,7 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	}
 	for i, n := range d.Nets {
 		if err := o.planNet(m, i, n); err != nil {
-			return nil, fmt.Errorf("network card %d: %w", i, err)
+			return nil, fmt.Errorf("NIC %d: %w", i, err)
 		}
 	}
 	if err := o.settings.table.apply(&m.spec); err != nil {
@@ -88,7 +88,7 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	}
 	for number := range o.macs {
 		if i, err := strconv.Atoi(number); err != nil || i < 0 || i >= len(d.Nets) {
-			return nil, usagef("--mac %s: the machine has %d network cards, which are counted from 0", number, len(d.Nets))
+			return nil, usagef("--mac %s: the source VM has %d NICs, numbered from 0", number, len(d.Nets))
 		}
 	}
 	return m, nil
@@ -99,13 +99,13 @@ func (o *importer) planIdentity(m *move, d *domain.Domain) {
 	i := &m.spec.Identity
 	for _, name := range slices.Sorted(maps.Keys(d.SMBIOS)) {
 		if err := i.Set(name, d.SMBIOS[name]); err != nil {
-			m.leave("identity: "+name+"="+d.SMBIOS[name], "%v: give another one with --smbios", err)
+			m.leave("identity: "+name+"="+d.SMBIOS[name], "%v: set another value with --smbios", err)
 			_ = i.Set(name, "")
 		}
 	}
 	if i.UUID = d.UUID; d.UUID != "" {
 		if err := pact.CheckUUID(d.UUID); err != nil {
-			m.leave("identity: "+d.UUID, "%v: the guest gets one of its own", err)
+			m.leave("identity: "+d.UUID, "%v: the guest gets a new UUID", err)
 			i.UUID = ""
 		}
 	}
@@ -115,7 +115,8 @@ func (o *importer) planIdentity(m *move, d *domain.Domain) {
 		}
 	}
 	if i.UUID = cmp.Or(o.identity.UUID, i.UUID); i.UUID == "" {
-		m.leave("identity", "the description has no UUID, so the guest gets one of its own: licences may go by the old one. --uuid and --smbios keep what `dmidecode -t system` says at home")
+		m.leave("identity", "the description has no UUID, so the guest gets a new one; licences may depend on the old one. "+
+			"To keep it, pass the values of `dmidecode -t system` in the source VM to --uuid and --smbios")
 	}
 }
 
@@ -126,7 +127,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 	}
 	for name := range o.images {
 		if !slices.Contains(called, name) {
-			return usagef("--image %s: the machine has no such disk, but %s", name, strings.Join(called, ", "))
+			return usagef("--image %s: no such disk; the source VM has %s", name, strings.Join(called, ", "))
 		}
 	}
 	for i, k := range disks {
@@ -137,9 +138,9 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		case given:
 			from.source = file
 		case k.Source == "" && k.Elsewhere != "":
-			how := fmt.Sprintf("%s. Then name it: %s", k.Elsewhere, plain.Shell("--image", k.Name+"=FILE"))
+			how := fmt.Sprintf("%s. Then specify it: %s", k.Elsewhere, plain.Shell("--image", k.Name+"=FILE"))
 			if i == 0 && m.spec.Kernel == "" {
-				return fmt.Errorf("the machine boots from the disk %s, which can't be read from here: %s", k.Name, how)
+				return fmt.Errorf("the source VM boots from disk %s, which cannot be read from this host: %s", k.Name, how)
 			}
 			m.leave("disk "+k.Name, "%s", how)
 			continue
@@ -169,14 +170,14 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			}
 		}
 		if names.Serial(k.Serial) != nil {
-			m.leave("disk "+k.Name+": serial number "+k.Serial, "a guest's disk has one of at most 20 printable ASCII characters without spaces")
+			m.leave("disk "+k.Name+": serial number "+k.Serial, "a disk serial number is limited to 20 printable ASCII characters without spaces")
 			k.Serial = ""
 		}
 		if len(m.spec.Disks) == pact.MaxDisks { // before thousands are looked at
-			return usagef("the machine has %d disks, and a guest at most %d", len(disks), pact.MaxDisks)
+			return usagef("the source VM has %d disks, but a guest can have at most %d", len(disks), pact.MaxDisks)
 		}
 		if here := diskName(len(m.spec.Disks), pact.Bus(o.diskBus)); strings.HasPrefix(k.Device, "vd") && k.Device != here {
-			m.leave("disk "+k.Name+": its name", "Linux calls it /dev/%s there: name file systems by UUID", here)
+			m.leave("disk "+k.Name+": device name", "Linux names it /dev/%s in the guest: mount file systems by UUID", here)
 		}
 		disk := pact.DiskSpec{Bus: pact.Bus(o.diskBus), ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: k.PhysicalBlock}
 		logical, _ := disk.Blocks()
@@ -188,7 +189,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		m.images = append(m.images, from)
 	}
 	if len(m.spec.Disks) == 0 && m.spec.Kernel == "" {
-		return errors.New("the machine has no disk to boot from; a guest without one needs --kernel")
+		return errors.New("the source VM has no boot disk; a diskless guest requires --kernel")
 	}
 	return nil
 }
@@ -197,7 +198,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 func findImage(folder string, k domain.Disk) (string, error) {
 	path, err := diskimage.Find(folder, k.Source)
 	if err == nil && k.Packed && !diskimage.Beside(folder, path) {
-		return "", fmt.Errorf("disk %s: the description names the file %s, which lies outside of its folder. Whoever has written it might want what is in there. If it is the image: %s",
+		return "", fmt.Errorf("disk %s: the description refers to %s, outside its own directory, which could expose a host file to the guest. If this is the correct image: %s",
 			k.Name, plain.Text(path), plain.Shell("--image", k.Name+"="+path))
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -205,9 +206,9 @@ func findImage(folder string, k domain.Disk) (string, error) {
 	}
 	how := k.Elsewhere
 	if how == "" {
-		how = "copy it beside the description"
+		how = "copy it next to the description"
 	}
-	return "", fmt.Errorf("disk %s: its image %s is neither there nor in %s: %s, or name it: %s", k.Name, plain.Text(k.Source), folder, how, plain.Shell("--image", k.Name+"=FILE"))
+	return "", fmt.Errorf("disk %s: image %s not found at that path or in %s: %s, or specify it: %s", k.Name, plain.Text(k.Source), folder, how, plain.Shell("--image", k.Name+"=FILE"))
 }
 
 // bridge finds the bridge for a network card. part says that it stands for the very part of the network that the card is in.
@@ -240,26 +241,26 @@ func (o *importer) bridgeHere(network string) error {
 }
 
 func (o *importer) planNet(m *move, number int, n domain.Net) error {
-	what := fmt.Sprintf("network card %d", number)
+	what := fmt.Sprintf("NIC %d", number)
 	name, part, given := o.bridge(number, n)
 	_, alone := o.bridges[strconv.Itoa(number)]
 	switch {
 	case n.Unplugged && !alone:
-		m.leave(what, "it is unplugged at home, and a guest's card never is: it is left out, so that it disturbs nobody. --bridge %d=BRIDGE takes it, plugged in", number)
+		m.leave(what, "it is disconnected in the source VM, so it is omitted to avoid network conflicts. Use --bridge %d=BRIDGE to import it connected", number)
 		return nil
 	case n.Apart != "" && !given:
-		m.leave(what, "%s. It is left out; %s puts it on a bridge, with its address", n.Apart, plain.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.leave(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.Apart, plain.Shell("--bridge", n.Network+"=BRIDGE"))
 		return nil
 	}
 	if n.Part != "" && !part {
-		m.leave(what+": "+n.Network+"/"+n.Part, "a guest's card is in no VLAN but that of its bridge: make a bridge for this one on each host "+
-			"(for VLAN 20: ip link add link eth0 name eth0.20 type vlan id 20; ip link add br20 type bridge; ip link set eth0.20 master br20), and say %s", plain.Shell("--bridge", n.Network+"/"+n.Part+"=br20"))
+		m.leave(what+": "+n.Network+"/"+n.Part, "a NIC is always in the VLAN of its bridge: create a bridge for this VLAN on each host (for VLAN 20: "+
+			"ip link add link eth0 name eth0.20 type vlan id 20; ip link add br20 type bridge; ip link set eth0.20 master br20), and specify %s", plain.Shell("--bridge", n.Network+"/"+n.Part+"=br20"))
 	}
 	if err := o.bridgeHere(name); err != nil {
 		if !o.dryRun && !errors.Is(err, fs.ErrNotExist) {
-			return usagef("%w. Say which bridge it is here: %s", err, plain.Shell("--bridge", n.Network+"=BRIDGE"))
+			return usagef("%w. Map it to a bridge: %s", err, plain.Shell("--bridge", n.Network+"=BRIDGE"))
 		}
-		m.leave(what+": bridge "+name, "there is none here: make it, or say which one it is: %s", plain.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.leave(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", plain.Shell("--bridge", n.Network+"=BRIDGE"))
 	}
 	mac, given := o.macs[strconv.Itoa(number)]
 	if !given {
@@ -270,19 +271,19 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		return err
 	}
 	if mac == "" {
-		m.leave(what+": MAC address", "the description has none, so the card gets a new one: licences, reservations of DHCP and firewalls may go by the old one. --mac %d=ADDRESS keeps it", number)
+		m.leave(what+": MAC address", "the description has none, so the NIC gets a new one; licences, DHCP reservations and firewalls may depend on the old one. Keep it with --mac %d=ADDRESS", number)
 	}
 	nic.Queues = min(n.Queues, pact.MaxQueues)
 	if nic.MTU = n.MTU; n.MTU != 0 && (n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU) {
-		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "between %d and %d are possible: the guest is told none, and takes 1500", pact.MinMTU, pact.MaxMTU)
+		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", pact.MinMTU, pact.MaxMTU)
 		nic.MTU = 0
 	}
 	if here := cardName(len(m.spec.Nets)); n.Device != here && !o.windows {
 		home := ""
 		if n.Device != "" {
-			home = ", and " + n.Device + " at home"
+			home = ", but " + n.Device + " in the source VM"
 		}
-		m.leave(what+": its name", "most Linux systems call it %s there%s: adapt what goes by the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
+		m.leave(what+": interface name", "most Linux systems name it %s in the guest%s: update configuration that uses the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
 	}
 	m.spec.Nets = append(m.spec.Nets, nic)
 	return nil
@@ -302,11 +303,11 @@ func cardName(number int) string { return fmt.Sprintf("enp0s%d", number+1) }
 // show tells a person what the guest gets, and what is different there.
 func (m *move) show(w io.Writer, name string) {
 	s := m.spec
-	boots := "its disk, through UEFI"
+	boots := "disk (UEFI)"
 	if s.Kernel != "" {
-		boots = "the kernel " + s.Kernel
+		boots = "kernel " + s.Kernel
 	}
-	table(w, [][]string{{"GUEST", "MEMORY", "CPUS", "BOOTS FROM"}, {name, bytesText(s.MemoryBytes), strconv.Itoa(s.CPUs), boots}})
+	table(w, [][]string{{"GUEST", "MEMORY", "VCPUS", "BOOTS FROM"}, {name, bytesText(s.MemoryBytes), strconv.Itoa(s.CPUs), boots}})
 	if len(s.Disks) > 0 {
 		fmt.Fprintln(w)
 		rows := [][]string{{"DISK", "SIZE", "IN THE GUEST", "IMAGE"}}
@@ -315,7 +316,7 @@ func (m *move) show(w io.Writer, name string) {
 			image := from.source
 			switch {
 			case image == "":
-				image = "none: it begins empty"
+				image = "none (empty disk)"
 			case from.member != "":
 				image += ": " + from.member
 			}
@@ -325,7 +326,7 @@ func (m *move) show(w io.Writer, name string) {
 	}
 	if len(s.Nets) > 0 {
 		fmt.Fprintln(w)
-		rows := [][]string{{"NETWORK CARD", "MTU", "IN THE GUEST", "BRIDGE"}}
+		rows := [][]string{{"NIC", "MTU", "IN THE GUEST", "BRIDGE"}}
 		for i, n := range s.Nets {
 			mtu := ""
 			if n.MTU != 0 {
@@ -336,7 +337,7 @@ func (m *move) show(w io.Writer, name string) {
 		table(w, rows)
 	}
 	fmt.Fprintln(w)
-	showLeft(w, "DIFFERENT OR LEFT OUT", m.left)
+	showLeft(w, "CHANGED OR OMITTED", m.left)
 }
 
 // showLeft prints a table and an empty line, if there is something to tell.
@@ -344,7 +345,7 @@ func showLeft(w io.Writer, title string, left []domain.Left) {
 	if len(left) == 0 {
 		return
 	}
-	rows := [][]string{{title, "WHAT IT MEANS"}}
+	rows := [][]string{{title, "EXPLANATION"}}
 	for _, l := range merged(left) {
 		rows = append(rows, []string{l.What, l.Why})
 	}

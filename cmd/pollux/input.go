@@ -34,7 +34,7 @@ func readInput(cmd *cobra.Command, path, what string) (text []byte, err error) {
 // readValue is readInput for a value that must reach the daemon unchanged: JSON would replace invalid UTF-8. A terminal is prompted without echo.
 func readValue(cmd *cobra.Command, path, what string) (string, error) {
 	if path == "-" && canAsk(cmd) {
-		return askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), "Type "+what+", and press Enter")
+		return askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), "Type "+what+" and press Enter")
 	}
 	text, err := readInput(cmd, path, what)
 	if !utf8.Valid(text) || bytes.ContainsRune(text, 0) {
@@ -47,9 +47,9 @@ func readToken(cmd *cobra.Command, path string) (token string, err error) {
 	var text []byte
 	switch {
 	case path == "":
-		return "", usagef("--token-file is needed: a file with the token, or - for standard input")
+		return "", usagef("--token-file is required: a file with the token, or - for standard input")
 	case path == "-" && canAsk(cmd):
-		fmt.Fprint(cmd.ErrOrStderr(), "Paste the token, and press Enter: ")
+		fmt.Fprint(cmd.ErrOrStderr(), "Paste the token and press Enter: ")
 		text, err = textfile.Read(oneLine{cmd.InOrStdin()}, inputMax)
 		noticeOf(cmd.ErrOrStderr()).answered()
 	default:

@@ -29,16 +29,14 @@ func (p *program) loadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "load [GUEST]",
 		Aliases: []string{"top"},
-		Short:   "Show how busy hosts and guests are, or were",
-		Long: `Show how busy the hosts are and which guests make them so, the busiest first: now, or as means over the time that --last gives.
+		Short:   "Show resource usage of hosts and guests",
+		Long: `Shows CPU, memory, disk and network utilization, busiest first: current values, or averages over the period set by
+--last, up to 30 days.
 
-TAKES is how many processors of the hosts a guest keeps busy. OVERHEAD is for checkpoints, devices and replicas. CPU is the share of its own
-processors that a guest or host uses. A dash stands for what is not known.
+CORES is the number of host CPUs that a guest keeps busy. OVERHEAD covers checkpoints, devices and replicas. CPU is the
+utilization of the guest's vCPUs or the host's CPUs. A dash means no data.
 
-With a guest's name, or with --host and --last, it shows each figure over time.`,
-		Example: `  pollux load --watch
-  pollux load --host a --last 24h
-  pollux load ehr --last 30d`,
+With GUEST, or with --host and --last, it shows each performance metric over time.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,7 +47,7 @@ With a guest's name, or with --host and --last, it shows each figure over time.`
 			show := func(ctx context.Context, w io.Writer) error { return p.showLoad(ctx, w, host, minutes) }
 			switch {
 			case len(args) == 1 && host != "":
-				return usagef("give a guest or --host, not both")
+				return usagef("specify a guest or --host, not both")
 			case len(args) == 1:
 				if minutes == 0 {
 					minutes = 24 * 60
@@ -70,9 +68,9 @@ With a guest's name, or with --host and --last, it shows each figure over time.`
 			return show(ctx, cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().StringVar(&host, "host", "", "only this host, and what guests take there")
-	cmd.Flags().StringVar(&last, "last", "", "how far back, like 1h, 24h or 30d (default: now; of a guest 24h)")
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again and again")
+	cmd.Flags().StringVar(&host, "host", "", "show only this host and its guests' usage")
+	cmd.Flags().StringVar(&last, "last", "", "period to show, e.g. 1h, 24h or 30d (default: now; 24h for a guest)")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh continuously")
 	must(cmd.RegisterFlagCompletionFunc("host", func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return p.completeHosts(cmd, nil, "")
 	}))
@@ -86,7 +84,7 @@ func loadMinutes(last string) (int, error) {
 	}
 	d, err := parseTime(last, loadDaysMax)
 	if err != nil || d < time.Minute || d > series.MonthSeconds*time.Second {
-		return 0, usagef("--last %q: give a time from 1m to %dd, like 24h", last, loadDaysMax)
+		return 0, usagef("--last %q: expected a duration from 1m to %dd, such as 24h", last, loadDaysMax)
 	}
 	return int(d / time.Minute), nil
 }
@@ -166,13 +164,13 @@ func loadTables(w io.Writer, load *console.Load, minutes int) {
 	table(w, rows)
 	for _, h := range load.Hosts {
 		if h.KnownSeconds > 0 && h.KnownSeconds < 0.9*60*float64(minutes) {
-			fmt.Fprintf(w, "Of %s only %s of that time are known.\n", h.Name, age(time.Duration(h.KnownSeconds)*time.Second))
+			fmt.Fprintf(w, "Data for %s covers only %s of that period.\n", h.Name, age(time.Duration(h.KnownSeconds)*time.Second))
 		}
 	}
 	if len(load.Guests) == 0 {
 		return
 	}
-	rows = [][]string{slices.Concat([]string{"GUEST", "ON", "REPLICA", "TAKES", "OVERHEAD", "CPU", "MEMORY"}, head)}
+	rows = [][]string{slices.Concat([]string{"GUEST", "ON", "REPLICA", "CORES", "OVERHEAD", "CPU", "MEMORY"}, head)}
 	for _, g := range load.Guests {
 		v, takes, memory := g.Values, "", cell(g.Values, series.Memory)
 		overhead := cell(v, series.OverheadCores, series.ReplicaCores)
@@ -222,16 +220,16 @@ var lineWords = []struct {
 	line  series.Line
 	words string
 }{
-	{series.CPU, "processors in use"}, {series.CPUPeak, "their peaks"}, {series.CPUWait, "waiting for a processor"},
-	{series.Memory, "memory of the host"}, {series.MemoryInGuest, "memory, as the guest says"},
-	{series.DiskRead, "disks read"}, {series.DiskWritten, "disks written"}, {series.NetReceived, "network received"}, {series.NetSent, "network sent"},
+	{series.CPU, "CPU usage"}, {series.CPUPeak, "peak CPU usage"}, {series.CPUWait, "CPU wait"},
+	{series.Memory, "host memory"}, {series.MemoryInGuest, "guest-reported memory"},
+	{series.DiskRead, "disk reads"}, {series.DiskWritten, "disk writes"}, {series.NetReceived, "network received"}, {series.NetSent, "network sent"},
 	{series.GuestCores, "cores for guest code"}, {series.OverheadCores, "cores for overhead"}, {series.ReplicaCores, "cores for the replica"},
-	{series.ReplicaMemory, "memory for replicas"}, {series.Latency, "added latency"}, {series.Pause, "pause for a checkpoint"},
-	{series.Epochs, "checkpoints a second"}, {series.Dirty, "written memory"}, {series.Stream, "sent to the replica"},
+	{series.ReplicaMemory, "memory for replicas"}, {series.Latency, "added latency"}, {series.Pause, "checkpoint pause"},
+	{series.Epochs, "checkpoints per second"}, {series.Dirty, "dirtied memory"}, {series.Stream, "sent to the replica"},
 }
 
 func seriesTable(w io.Writer, s *console.Series) {
-	rows := [][]string{{"FIGURE", "MEAN", "MOST", "SINCE " + s.From.Local().Format("2006-01-02 15:04 MST")}}
+	rows := [][]string{{"METRIC", "MEAN", "MAX", "SINCE " + s.From.Local().Format("2006-01-02 15:04 MST")}}
 	for _, l := range lineWords {
 		values := s.Values[l.line.String()]
 		if mean, most, known := series.MeanAndMost(values); known {
@@ -239,7 +237,7 @@ func seriesTable(w io.Writer, s *console.Series) {
 		}
 	}
 	if len(rows) == 1 {
-		fmt.Fprintln(w, "Nothing is known of that time.")
+		fmt.Fprintln(w, "No data for that period.")
 		return
 	}
 	table(w, rows)

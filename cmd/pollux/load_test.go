@@ -32,7 +32,7 @@ func TestLoadOverTime(t *testing.T) {
 	var b strings.Builder
 	seriesTable(&b, &console.Series{Values: map[string][]*float64{"cpu_ratio": {new(0.0), nil, new(0.8)}, "pause_ms": {nil, nil, nil}, "disk_read_bytes_per_second": {new(0.0)}}})
 	got := strings.Join(strings.Fields(b.String()), " ")
-	if !strings.HasSuffix(got, "processors in use 40 % 80 % ▁·█ disks read 0 B/s 0 B/s ▁") {
+	if !strings.HasSuffix(got, "CPU usage 40 % 80 % ▁·█ disk reads 0 B/s 0 B/s ▁") {
 		t.Error(&b)
 	}
 	for last, want := range map[string]int{"": 0, "90m": 90, "24h": 1440, "30d": 43200, "31d": -1, "721h": -1, "10s": -1, "-1h": -1, "0": -1, "day": -1} {

@@ -14,7 +14,7 @@ import (
 )
 
 func (p *program) hostMaintenanceCommand() *cobra.Command {
-	return commandGroup("maintenance", "Have guests leave a host for planned work, and keep them away", "",
+	return commandGroup("maintenance", "Manage a host's maintenance mode", "",
 		p.maintenanceOnCommand(), p.maintenanceOffCommand(), p.maintenancePlanCommand(), p.maintenanceCancelCommand())
 }
 
@@ -24,15 +24,17 @@ func (p *program) maintenanceOnCommand() *cobra.Command {
 	var note string
 	cmd := &cobra.Command{
 		Use:   "on HOST",
-		Short: "Have all guests leave a host, and keep them away until it is taken back",
-		Long: `Have all guests that run on a host go to their copies, and keep guests away from it, also over restarts, until
-"pollux host maintenance off". It returns when none runs there any more. Replicas that another host can hold move afterwards:
-leave the host on until they have. The others stay until it is switched off.
+		Short: "Enter maintenance mode and evacuate a host",
+		Long: `Drains the host before a reboot, shutdown, power-off or repair. Its guests are switched over to their replicas and stay
+away, even across restarts, until "pollux host maintenance off". The command returns when no guest runs there. Replicas
+that another host can hold are moved afterwards: keep the host on until then. The other replicas stay until it is
+powered off.
 
-It is refused if the host has the last good copy of a guest that should run, or if the others have no majority without it.
---dry-run says what becomes of each guest.
+Exit code 9 means that the host has the last good disk copy of a guest that should run, or is needed for quorum. Exit
+code 6 means that some guests did not leave within --wait (5 minutes by default); they leave as soon as they can.
+--dry-run shows the effect on each guest.
 
-With --until or --for it ends by itself. Ordered again, it gets that end, or none.`,
+With --until or --for, maintenance ends automatically. Running the command again replaces or clears the end time.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, until, err := t.span(time.Now())
@@ -50,13 +52,13 @@ With --until or --for it ends by itself. Ordered again, it gets that end, or non
 	}
 	o.flags(cmd, true)
 	t.flags(cmd)
-	cmd.Flags().StringVar(&note, "note", "", "what is done there, for the others: the status shows it")
+	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status")
 	return p.withOutput(cmd)
 }
 
 func maintained(w io.Writer, m *console.HostMaintenance, o order) {
 	if o.dryRun {
-		fmt.Fprintln(w, "would be done:")
+		fmt.Fprintln(w, "dry run:")
 	}
 	var alone, moving []string
 	for _, g := range m.Guests {
@@ -74,34 +76,34 @@ func maintained(w io.Writer, m *console.HostMaintenance, o order) {
 	case o.dryRun:
 		fmt.Fprintf(w, "%s is kept free of guests until `pollux host maintenance off`\n", m.Host)
 	case o.noWait:
-		fmt.Fprintf(w, "%s is in maintenance; guests that run there leave it now\n", m.Host)
+		fmt.Fprintf(w, "%s is in maintenance; its guests are being evacuated\n", m.Host)
 	case len(moving) > 0:
-		fmt.Fprintf(w, "%s is in maintenance, and no guest runs there. Leave it on until its replicas have moved: `pollux host show %s` lists them\n", m.Host, plain.Shell(m.Host))
+		fmt.Fprintf(w, "%s is in maintenance and runs no guests. Keep it on until its replicas have moved: see `pollux host show %s`\n", m.Host, plain.Shell(m.Host))
 	default:
-		fmt.Fprintf(w, "%s is in maintenance, and no guest runs there: it may be switched off\n", m.Host)
+		fmt.Fprintf(w, "%s is in maintenance and runs no guests: it can be powered off\n", m.Host)
 	}
 	if !m.Until.IsZero() {
-		fmt.Fprintln(w, "That ends by itself:", onClocks(m.Until))
+		fmt.Fprintln(w, "Maintenance ends automatically:", onClocks(m.Until))
 	}
 	if len(moving) > 0 {
-		fmt.Fprintf(w, "Without protection if it is switched off before their replicas have moved: %s\n", strings.Join(moving, ", "))
+		fmt.Fprintf(w, "Unprotected if the host is powered off before their replicas have moved: %s\n", strings.Join(moving, ", "))
 	}
 	if len(alone) > 0 {
-		fmt.Fprintf(w, "Without protection while it is off: %s\n", strings.Join(alone, ", "))
+		fmt.Fprintf(w, "Unprotected while the host is off: %s\n", strings.Join(alone, ", "))
 	}
 }
 
 func (p *program) maintenanceOffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "off HOST",
-		Short: "Take a host back after its maintenance",
-		Long: `Let a host have guests again. It gets copies of those that have it among their hosts; "pollux status" shows when they are protected.
-Guests that ran there before stay where they are: "pollux guest switchover" brings one back.`,
+		Short: "Exit maintenance mode",
+		Long: `The host receives replicas of its guests again; "pollux status" shows when they are protected. Evacuated guests stay
+where they are. Move one back with "pollux guest switchover".`,
 		Args: cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			m, err := p.client().Maintain(ctx, args[0], console.MaintenanceRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, m, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%s%s is not in maintenance any more, and gets its copies\n", map[bool]string{true: "would be done: "}[isDryRun(cmd)], m.Host)
+				fmt.Fprintf(w, "%s%s is no longer in maintenance; its replicas will be synchronized\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], m.Host)
 			})
 		}),
 	}

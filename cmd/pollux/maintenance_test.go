@@ -11,7 +11,7 @@ func TestMaintenanceWarnsOfMovingReplicas(t *testing.T) {
 	for _, moves := range []bool{true, false} {
 		var out strings.Builder
 		maintained(&out, &console.HostMaintenance{Host: "b", Guests: []console.GuestFate{{Guest: "ehr", ReplicaMoves: moves, Alone: !moves}}}, order{})
-		if said := out.String(); strings.Contains(said, "may be switched off") == moves || !strings.Contains(said, "Without protection") {
+		if said := out.String(); strings.Contains(said, "can be powered off") == moves || !strings.Contains(said, "Unprotected") {
 			t.Error(said)
 		}
 	}

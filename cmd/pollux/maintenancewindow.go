@@ -18,9 +18,9 @@ type times struct {
 }
 
 func (t *times) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&t.until, "until", "", "when it ends by itself, like "+schedule.MomentForms)
-	cmd.Flags().DurationVar(&t.lasts, "for", 0, "how long it lasts, in place of --until")
-	cmd.Flags().StringVar(&t.zone, "zone", "", "the time zone of the times, like Europe/Berlin (default: this machine's)")
+	cmd.Flags().StringVar(&t.until, "until", "", "end time, e.g. "+schedule.MomentForms)
+	cmd.Flags().DurationVar(&t.lasts, "for", 0, "duration, instead of --until")
+	cmd.Flags().StringVar(&t.zone, "zone", "", "time zone for the specified times, e.g. Europe/Berlin (default: local)")
 }
 
 // span reads them. Without --from it begins now, and without an end until is zero.
@@ -38,7 +38,7 @@ func (t *times) span(now time.Time) (from, until time.Time, err error) {
 	}
 	switch {
 	case t.until != "" && t.lasts != 0:
-		return from, until, usagef("--until and --for: one of them")
+		return from, until, usagef("--until and --for are mutually exclusive")
 	case t.lasts != 0:
 		until = from.Add(t.lasts).Truncate(time.Second)
 	case t.until != "":
@@ -55,12 +55,12 @@ func (p *program) maintenancePlanCommand() *cobra.Command {
 	var note string
 	cmd := &cobra.Command{
 		Use:   "plan HOST",
-		Short: "Have a host's maintenance begin and end at a time",
-		Long: `Have the cluster begin a host's maintenance at --from, as "pollux host maintenance on" would, and end it at --until. A host has
-one such window, and this replaces it. "pollux status" shows it, and "pollux host maintenance cancel" calls it off.
+		Short: "Schedule a maintenance window",
+		Long: `The host enters maintenance mode at --from and exits it at --until. This replaces the host's existing window. "pollux
+status" shows the window and "pollux host maintenance cancel" cancels it.
 
-If the host can't be spared at that time, there is an alarm, and the cluster tries again for as long as the window lasts. Nothing
-is switched off or restarted. A time that daylight saving leaves out or repeats is refused.`,
+If the host is still needed at the start time, the cluster raises an alarm and retries until the window closes. Nothing
+is powered off or restarted. Times that are skipped or repeated by daylight saving are rejected.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeHosts,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,7 +69,7 @@ is switched off or restarted. A time that daylight saving leaves out or repeats 
 				return err
 			}
 			if t.from == "" || until.IsZero() {
-				return usagef("--from is needed, and --until or --for; `pollux host maintenance on HOST` begins now")
+				return usagef("--from and either --until or --for are required; to start now, use `pollux host maintenance on HOST`")
 			}
 			m, err := p.client().PlanMaintenance(cmd.Context(), args[0], console.PlanMaintenanceRequest{From: from, Until: until, Note: note, Operator: operator(), DryRun: o.dryRun})
 			if err != nil {
@@ -81,8 +81,8 @@ is switched off or restarted. A time that daylight saving leaves out or repeats 
 	}
 	o.flags(cmd, false)
 	t.flags(cmd)
-	cmd.Flags().StringVar(&t.from, "from", "", "when it begins, like "+schedule.MomentForms)
-	cmd.Flags().StringVar(&note, "note", "", "what is done there, for the others: the status shows it")
+	cmd.Flags().StringVar(&t.from, "from", "", "start time, e.g. "+schedule.MomentForms)
+	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status")
 	return p.withOutput(cmd)
 }
 
@@ -90,13 +90,13 @@ func (p *program) maintenanceCancelCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:               "cancel HOST",
-		Short:             "Call off maintenance that is planned, or was missed",
+		Short:             "Cancel a scheduled or missed maintenance window",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeHosts,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := p.client().CallOffMaintenance(cmd.Context(), args[0], console.CallOffMaintenanceRequest{Operator: operator(), DryRun: o.dryRun})
 			return p.respond(cmd, m, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%sthe maintenance of %s from %s is called off\n", o.would(), m.Host, onClocks(m.Window.From))
+				fmt.Fprintf(w, "%smaintenance of %s from %s cancelled\n", o.would(), m.Host, onClocks(m.Window.From))
 			})
 		},
 	}
@@ -107,7 +107,7 @@ func (p *program) maintenanceCancelCommand() *cobra.Command {
 // would begins the answer to a dry run.
 func (o *order) would() string {
 	if o.dryRun {
-		return "would be done: "
+		return "dry run: "
 	}
 	return ""
 }
@@ -123,9 +123,9 @@ func describeWindow(host string, w *console.MaintenanceWindow) string {
 	}
 	switch {
 	case w.Missed:
-		text += " (it was missed)"
+		text += " (missed)"
 	case w.Problem != "":
-		text += " (it can't begin yet)"
+		text += " (cannot start yet)"
 	}
 	return text
 }

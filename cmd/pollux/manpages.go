@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -53,18 +52,11 @@ func manPage(c *cobra.Command) string {
 	fmt.Fprintf(&b, ".TH %s %s \"\" \"Pollux %s\" \"Pollux\"\n", roffWord(strings.ToUpper(name)), manualSection, roffLine(programVersion()))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roffLine(name), roffLine(lowerFirst(c.Short)))
 	b.WriteString(".SH SYNOPSIS\n")
-	if c.Runnable() {
-		fmt.Fprintf(&b, ".B %s\n", roffLine(c.UseLine()))
-	}
-	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, ".br\n.B %s\n.I COMMAND\n", roffLine(c.CommandPath()))
-	}
-	text := c.Long
-	if text == "" {
-		text = c.Short + "."
+	for _, line := range synopsis(c) {
+		fmt.Fprintf(&b, ".B %s\n.br\n", roffLine(line))
 	}
 	b.WriteString(".SH DESCRIPTION\n")
-	roffText(&b, text)
+	roffText(&b, commandHelp(c))
 	if c.HasAvailableSubCommands() {
 		b.WriteString(".SH COMMANDS\n")
 		for _, sub := range c.Commands() {
@@ -75,9 +67,9 @@ func manPage(c *cobra.Command) string {
 	}
 	manOptions(&b, "OPTIONS", c.NonInheritedFlags())
 	manOptions(&b, "GLOBAL OPTIONS", c.InheritedFlags())
-	if c.Example != "" {
+	if lines := examples[commandKey(c)]; lines != nil {
 		b.WriteString(".SH EXAMPLES\n")
-		roffText(&b, c.Example)
+		roffCommands(&b, lines...)
 	}
 	if !c.HasParent() {
 		b.WriteString(".SH FILES\n.TP\n.I " + defaultConfig + "\nThe configuration of the machine's daemon.\n" +
@@ -93,55 +85,34 @@ func manOptions(b *strings.Builder, title string, flags *pflag.FlagSet) {
 		return
 	}
 	fmt.Fprintf(b, ".SH %s\n", title)
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Deprecated != "" {
-			return
-		}
-		names := "--" + f.Name
-		if f.Shorthand != "" {
-			names = "-" + f.Shorthand + ", " + names
-		}
-		value, usage := pflag.UnquoteUsage(f)
-		fmt.Fprintf(b, ".TP\n\\fB%s\\fR", roffWord(names))
-		if value != "" {
-			fmt.Fprintf(b, " \\fI%s\\fR", roffWord(value))
-		}
-		if worthTelling(f) {
-			usage += " (default " + f.DefValue + ")"
-		}
-		fmt.Fprintf(b, "\n%s\n", roffLine(usage))
-	})
+	roffList(b, flagItems(flags))
 }
 
-// worthTelling says whether an option has a default that is more than nothing.
-func worthTelling(f *pflag.Flag) bool {
-	return !slices.Contains([]string{"", "false", "0", "[]", "0s"}, f.DefValue)
-}
-
-// roffText writes paragraphs. Lines that are indented are examples or tables, and keep their ends.
 func roffText(b *strings.Builder, text string) {
-	asIs := false
-	for line := range strings.Lines(strings.Trim(text, "\n")) {
-		line = strings.TrimRight(line, " \n")
-		indented := strings.HasPrefix(line, "  ") || strings.HasPrefix(line, "\t")
-		if line != "" && indented != asIs {
-			if asIs = indented; asIs {
-				b.WriteString(".PP\n.nf\n")
-			} else {
-				b.WriteString(".fi\n.PP\n")
-			}
+	for _, block := range parseHelp(text) {
+		switch {
+		case block.list != nil:
+			roffList(b, block.list)
+		case block.command != "":
+			roffCommands(b, block.command)
+		default:
+			fmt.Fprintf(b, ".PP\n%s\n", roffLine(block.paragraph))
 		}
-		if line == "" {
-			if !asIs {
-				b.WriteString(".PP\n")
-			}
-			continue
-		}
+	}
+}
+
+func roffList(b *strings.Builder, items []helpItem) {
+	for _, item := range items {
+		fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n%s\n", roffWord(item.term), roffLine(item.text))
+	}
+}
+
+func roffCommands(b *strings.Builder, commands ...string) {
+	b.WriteString(".PP\n.nf\n")
+	for line := range strings.SplitSeq(wrapCommands(commands), "\n") {
 		b.WriteString(roffLine(line) + "\n")
 	}
-	if asIs {
-		b.WriteString(".fi\n")
-	}
+	b.WriteString(".fi\n")
 }
 
 // roffLine keeps a line from being taken for a request, and what is typed from becoming typography.

@@ -35,7 +35,7 @@ func TestManPages(t *testing.T) {
 }
 
 func TestManPageOfOddText(t *testing.T) {
-	c := &cobra.Command{Use: "odd", Short: "Do \\fBthings\\fR", Long: "First.\n.so /etc/passwd\n'br\n\n  .example 'a' \\n\n\nLast.", Run: func(*cobra.Command, []string) {}}
+	c := &cobra.Command{Use: "odd", Short: "Do \\fBthings\\fR", Long: "First.\n\n.so /etc/passwd\n\n'br\n\n  .example 'a' \\n\n\nLast.", Run: func(*cobra.Command, []string) {}}
 	page := manPage(c)
 	checkRequests(t, "odd", page)
 	for _, want := range []string{"\n\\&.so /etc/passwd\n", "\n\\&\\(aqbr\n", "\n.nf\n  .example \\(aqa\\(aq \\en\n.fi\n", "do \\efBthings\\efR"} {

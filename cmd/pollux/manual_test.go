@@ -213,7 +213,7 @@ var placeholder = regexp.MustCompile(`^[A-Z]+$|^\$|%|\x00`)
 func (s shown) check() error {
 	p := &program{}
 	root := p.rootCommand()
-	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
 	c, rest, err := root.Find(s.words)
 	if err != nil {
 		return err
@@ -265,6 +265,7 @@ func commandsOfPages(t *testing.T) (all []shown) {
 		fenced := false
 		for _, l := range strings.Split(text, "\n") {
 			switch {
+			case strings.HasPrefix(l, synopsisLabel):
 			case strings.HasPrefix(l, "```"):
 				fenced = !fenced
 			case fenced, strings.HasPrefix(l, "    "):

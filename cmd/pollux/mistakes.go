@@ -16,14 +16,32 @@ import (
 )
 
 // explained is the error of a wrong command line, with what was probably meant.
-func explained(root, cmd *cobra.Command, err error) error {
-	if strings.Contains(err.Error(), "arg(s), ") { // cobra's words for too few or too many
-		return usagef("%s. It is `%s`", cmp.Or(which(cmd), miscounted(cmd)), usage(cmd))
+func explained(cmd *cobra.Command, err error) error {
+	typed := cmd.Flags().Args()
+	if len(typed) > 0 && cmd.HasAvailableSubCommands() {
+		err = cmp.Or(cmd.ValidateArgs(typed), err) // the flags of an unknown command are unknown too, and cobra reports them first
 	}
-	if h := hint(root, cmd, err); h != "" {
-		return fmt.Errorf("%w: %s", err, h)
+	text := err.Error()
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		return withHint(err, flagHint(cmd, cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())))
+	}
+	if strings.HasPrefix(text, "unknown command ") && len(typed) > 0 {
+		return withHint(err, commandHint(cmd, typed[0], typed[1:]))
+	}
+	if strings.Contains(text, "arg(s), ") { // cobra's words for too few or too many
+		return usagef("%s. Usage: `%s`", cmp.Or(which(cmd), miscounted(cmd)), usage(cmd))
+	}
+	if number := withoutUnit.FindStringSubmatch(text); number != nil {
+		return fmt.Errorf("%w: did you mean %ss?", err, number[1])
 	}
 	return err
+}
+
+func withHint(err error, hint string) error {
+	if hint == "" {
+		return err
+	}
+	return fmt.Errorf("%w: %s", err, hint)
 }
 
 // miscounted says whether a command has got too few words or too many.
@@ -31,73 +49,85 @@ func miscounted(cmd *cobra.Command) string {
 	typed := cmd.Flags().Args()
 	for n := len(typed) - 1; n >= 0; n-- {
 		if cmd.Args(cmd, typed[:n]) == nil {
-			return fmt.Sprintf("%q is too much", strings.Join(typed[n:], " "))
+			return fmt.Sprintf("unexpected argument %q", strings.Join(typed[n:], " "))
 		}
 	}
 	if wanted := strings.Fields(cmd.Use)[1:]; len(typed) < len(wanted) && wanted[len(typed)][0] != '[' {
 		return wanted[len(typed)] + " is missing"
 	}
-	return "something is missing"
+	return "an argument is missing"
 }
 
 // withoutUnit finds the number in pflag's error about a time.
 var withoutUnit = regexp.MustCompile(`missing unit in duration "([0-9.]+)"$`)
 
-// hint says what somebody may have meant whose command line is wrong; "": nobody knows.
-func hint(root, cmd *cobra.Command, err error) string {
-	text, typed := err.Error(), cmd.Flags().Args()
-	if name, unknown := strings.CutPrefix(text, "unknown flag: --"); unknown {
-		return flagHint(cmd, name)
+// commandHint suggests what to type instead of a word that is no subcommand of cmd. It is "" if nothing is close.
+func commandHint(cmd *cobra.Command, word string, rest []string) string {
+	key := commandKey(cmd)
+	switch {
+	case otherwise[word] != "" && takesGuestVerbs(cmd):
+		return otherwise[word]
+	case key == "host" && slices.Contains([]string{"shutdown", "poweroff", "reboot"}, word): // host-shutdown would act on the local host
+		return "did you mean `pollux host maintenance on HOST`?"
+	case key == "status":
+		return fmt.Sprintf("did you mean `pollux guest show %s`, or `pollux host show %s`?", plain.Shell(word), plain.Shell(word))
+	case !cmd.HasAvailableSubCommands():
+		return "this command takes no arguments"
 	}
-	if number := withoutUnit.FindStringSubmatch(text); number != nil {
-		return fmt.Sprintf("did you mean %ss?", number[1])
-	}
-	if !strings.HasPrefix(text, "unknown command ") || len(typed) == 0 {
+	found := suggestCommands(cmd, word, rest)
+	mayBeName := len(found) == 0 || found[0].Parent() != cmd || mentionedInPassing(found[0], word)
+	switch {
+	case key == "host maintenance" && mayBeName && len(rest) == 0:
+		return fmt.Sprintf("did you mean `pollux host maintenance on %s`, or off?", plain.Shell(word))
+	case key == "guest snapshot" && mayBeName:
+		return fmt.Sprintf("did you mean `pollux guest snapshot create %s SNAPSHOT`, or list?", plain.Shell(word))
+	case len(found) == 0:
 		return ""
 	}
-	word := typed[0]
-	switch path := cmd.CommandPath(); {
-	case otherwise[word] != "" && (path == "pollux" || path == "pollux guest" || path == "pollux vm"):
-		return otherwise[word]
-	case path == "pollux host maintenance" && len(typed) == 1:
-		return fmt.Sprintf("did you mean `pollux host maintenance on %s`, or off?", plain.Shell(word))
-	case path == "pollux guest snapshot" && meant(root, cmd, word) == nil:
-		return fmt.Sprintf("did you mean `pollux guest snapshot create %s SNAPSHOT`, or list?", plain.Shell(word))
-	case path == "pollux status":
-		return fmt.Sprintf("did you mean `pollux guest show %s`, or `pollux host show %s`?", plain.Shell(word), plain.Shell(word))
+	var items []helpItem
+	for _, c := range found {
+		items = append(items, helpItem{c.CommandPath(), c.Short})
 	}
-	if meant := meant(root, cmd, word); meant != nil {
-		return fmt.Sprintf("did you mean `%s`?", usage(meant))
-	}
-	return ""
+	return didYouMean(usage(found[0]), items)
+}
+
+// mentionedInPassing reports whether a word is in the details of a command's help, but not in its summary.
+func mentionedInPassing(c *cobra.Command, word string) bool {
+	return strings.Contains(c.Long, " "+word+" ") && !strings.Contains(c.Short, word)
 }
 
 // flagHint is the same for an option that a command does not have.
 func flagHint(cmd *cobra.Command, typed string) string {
-	if answer := habitualFlags[strings.TrimPrefix(cmd.CommandPath(), "pollux ")+" --"+typed]; answer != "" {
+	if answer := habitualFlags[commandKey(cmd)+" --"+typed]; answer != "" {
 		return answer
 	}
-	f, meant := cmd.Flags(), nearestFlags[typed]
-	name, isFlag := strings.CutPrefix(meant, "-")
-	name, _, _ = strings.Cut(strings.TrimPrefix(name, "-"), " ")
-	if meant != "" && (!isFlag || f.Lookup(name) != nil || len(name) == 1 && f.ShorthandLookup(name) != nil) {
-		return fmt.Sprintf("did you mean `%s`?", meant)
+	if typed == "version" {
+		return "did you mean `pollux version`?"
 	}
-	var all []string
-	f.VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			all = append(all, f.Name)
-		}
-	})
-	if near := nearest(typed, all); near != "" {
-		return fmt.Sprintf("did you mean `%s`?", plain.Shell("--"+near))
+	var items []helpItem
+	for _, name := range suggestFlags(cmd, typed) {
+		items = append(items, helpItem{"--" + name, cmd.Flag(name).Usage})
 	}
-	return ""
+	if len(items) == 0 {
+		return ""
+	}
+	return didYouMean(items[0].term, items)
+}
+
+// didYouMean names the best match, and lists all matches with their help so that the user can judge them.
+func didYouMean(best string, matches []helpItem) string {
+	return "did you mean `" + best + "`?" + strings.ReplaceAll("\n"+wrapList(matches, 0), "\n  ", "\n") // the lines of an error are indented later
 }
 
 // nearest is the word that was mistyped, or begun; "": none is near. Two letters may differ if the word keeps its first one, which
 // "first" and "list" do not.
 func nearest(typed string, words []string) string {
+	if len(typed) > maxWordBytes {
+		return ""
+	}
+	if slices.Contains(words, typed) {
+		return typed
+	}
 	for distance := 1; distance <= 2 && distance < len(typed); distance++ {
 		among := &cobra.Command{SuggestionsMinimumDistance: distance}
 		for _, w := range words {
@@ -113,7 +143,7 @@ func nearest(typed string, words []string) string {
 }
 
 // unknownName finds the name in the daemon's error about a guest or a member that it does not have.
-var unknownName = regexp.MustCompile(`no such guest: "([^"]*)"$|"([^"]*)" is no member of the cluster$`)
+var unknownName = regexp.MustCompile(`no such guest: "([^"]*)"$|"([^"]*)" is (?:no|not a) member of the cluster$`)
 
 // withKnownNames adds to such an error the name that was probably meant, or those that there are.
 func (p *program) withKnownNames(cmd *cobra.Command, err error) error {
@@ -162,29 +192,6 @@ func which(cmd *cobra.Command) string {
 		what = "guest"
 	}
 	return fmt.Sprintf("which %s? %s", what, plain.Some(names, namesShown))
-}
-
-// meant is the command that somebody looks for who has typed a word to another one; nil: nobody knows.
-func meant(root, cmd *cobra.Command, word string) *cobra.Command {
-	paths := []string{habits[cmd.CommandPath()][word]}
-	if cmd == root || cmd.CommandPath() == "pollux vm" {
-		paths = append(paths, habits["pollux guest"][word], "guest "+word)
-	}
-	var own []string
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
-			own = append(own, c.Name())
-		}
-	}
-	if near := nearest(word, own); near != "" {
-		paths = append(paths, strings.TrimPrefix(cmd.CommandPath(), "pollux")+" "+near)
-	}
-	for _, path := range paths {
-		if found, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 && found != root {
-			return found
-		}
-	}
-	return nil
 }
 
 // usage is how a command is typed, without its options.

@@ -121,7 +121,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		}
 		line := word + ": " + nagiosText(a.Text)
 		if a.Acknowledged != nil {
-			line += " (" + nagiosText(strings.TrimPrefix(a.Acknowledged.By, "user:")) + " sees to it)"
+			line += " (acknowledged by " + nagiosText(strings.TrimPrefix(a.Acknowledged.By, "user:")) + ")"
 		}
 		if a.Remedy != "" {
 			line += ". To do: " + nagiosText(a.Remedy)
@@ -153,7 +153,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 	default:
 		worst = s.Sentence
 		if worst == "" {
-			worst = "there is no alarm"
+			worst = "no active alarms"
 		}
 	}
 	more := ""

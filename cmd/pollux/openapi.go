@@ -9,11 +9,10 @@ import (
 func openAPICommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "openapi",
-		Short: "Print the OpenAPI description of this program's API",
-		Long: `Print the description of this program's API in OpenAPI 3.1, as JSON. It needs no daemon.
-A daemon has that of its own version at /api/v1/openapi.json.`,
-		Example: "  pollux openapi > pollux-api.json",
-		Args:    cobra.NoArgs,
+		Short: "Print the OpenAPI description of the REST API",
+		Long: `The output is OpenAPI 3.1 in JSON. No daemon is required. Each daemon serves the description of its own version at
+/api/v1/openapi.json.`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return writeJSON(cmd.OutOrStdout(), api.Description(programVersion()), "  ")
 		},

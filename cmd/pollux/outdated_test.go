@@ -21,11 +21,11 @@ func TestStatusNamesGuestsOfTheVersionBefore(t *testing.T) {
 	statusTable(&out, s)
 	var got []string
 	for line := range strings.Lines(out.String()) {
-		if strings.Contains(line, "before the upgrade") {
+		if strings.Contains(line, "previous version") {
 			got = append(got, strings.TrimSpace(line))
 		}
 	}
-	want := "guest both still runs the program from before the upgrade on a and b\nguest one still runs the program from before the upgrade on b"
+	want := "guest both still runs the previous version on a and b\nguest one still runs the previous version on b"
 	if strings.Join(got, "\n") != want {
 		t.Errorf("the status says:\n%s", &out)
 	}

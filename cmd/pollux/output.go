@@ -28,7 +28,7 @@ func (f format) check() error {
 	case "", formatTable, formatJSON, formatYAML:
 		return nil
 	}
-	return usagef("-o %s: table, json or yaml", f)
+	return usagef("-o %s: expected table, json or yaml", f)
 }
 
 // must is for calls that fail only where the program itself is wrong.
@@ -40,7 +40,7 @@ func must(err error) {
 
 // withOutput gives a command the flag -o.
 func (p *program) withOutput(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVarP((*string)(&p.output), "output", "o", string(formatTable), "how the result is written: table, json or yaml")
+	cmd.Flags().StringVarP((*string)(&p.output), "output", "o", string(formatTable), "output format: table, json or yaml")
 	cmd.Flags().BoolFunc("json", "the same as -o json", func(value string) error {
 		wanted, err := strconv.ParseBool(value)
 		if wanted {
@@ -101,7 +101,7 @@ func table(w io.Writer, rows [][]string) {
 func bytesText(n uint64) string { return plain.Size(n) }
 
 func dryRunFlag(f *pflag.FlagSet, to *bool) {
-	f.BoolVar(to, "dry-run", false, "check and tell what would be done, and do nothing")
+	f.BoolVar(to, "dry-run", false, "validate and preview the operation without changing anything")
 }
 
 // withDryRun adds --dry-run to a command that reads it with isDryRun.
@@ -117,7 +117,7 @@ func isDryRun(cmd *cobra.Command) bool {
 
 // wouldDo ends a command whose request was a dry run or has failed. It returns err, or else prints the action, or the response for -o.
 func (p *program) wouldDo(cmd *cobra.Command, response any, err error, action string) error {
-	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "would be done:", plain.Text(action)) })
+	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "dry run:", plain.Text(action)) })
 }
 
 // respond ends a command with the result of its request: it returns err, or else writes the response.
@@ -130,6 +130,6 @@ func (p *program) respond(cmd *cobra.Command, response any, err error, table fun
 
 func markDryRun(w io.Writer, dryRun bool) {
 	if dryRun {
-		fmt.Fprint(w, "would be done: ")
+		fmt.Fprint(w, "dry run: ")
 	}
 }

@@ -23,8 +23,8 @@ type passwordOptions struct {
 }
 
 func (o *passwordOptions) flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.ask, "password", false, "give the user a password in place of a token; it is asked for")
-	cmd.Flags().StringVar(&o.file, "password-file", "", "read the password from the first line of this file (- is standard input)")
+	cmd.Flags().BoolVar(&o.ask, "password", false, "prompt for a password instead of issuing a token")
+	cmd.Flags().StringVar(&o.file, "password-file", "", "read the password from the first line of this file, - for standard input")
 }
 
 func (o *passwordOptions) wanted() bool { return o.ask || o.file != "" }
@@ -35,12 +35,12 @@ func (o *passwordOptions) read(cmd *cobra.Command, user string) (string, error) 
 		text, err := readValue(cmd, o.file, "the password")
 		line, _, _ := strings.Cut(text, "\n")
 		if line = strings.TrimRight(line, "\r"); line != strings.TrimSpace(line) {
-			warn(cmd, []string{"the password begins or ends with white space, which must be typed at login too"})
+			warn(cmd, []string{"the password has leading or trailing white space, which must also be typed at login"})
 		}
 		return line, err
 	}
 	if !canAsk(cmd) {
-		return "", usagef("there is no terminal to ask for the password: give it with --password-file, where - is standard input")
+		return "", usagef("no terminal to prompt for the password: use --password-file, with - for standard input")
 	}
 	return o.type2(cmd, user)
 }
@@ -55,21 +55,21 @@ func askSecret(terminal *os.File, out io.Writer, question string) (string, error
 
 func (o *passwordOptions) type2(cmd *cobra.Command, user string) (string, error) {
 	var typed [2]string
-	for i, question := range []string{"New password of " + plain.Text(user), "Once more"} {
+	for i, question := range []string{"New password for " + plain.Text(user), "Retype password"} {
 		var err error
 		if typed[i], err = askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), question); err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
 		}
 	}
 	if typed[0] != typed[1] {
-		return "", usagef("the two are not the same; nothing was done")
+		return "", usagef("the passwords do not match; nothing was changed")
 	}
 	return typed[0], nil
 }
 
 func (p *program) addWithPassword(cmd *cobra.Command, o tokenOptions, w passwordOptions, r console.AddUserRequest) (err error) {
 	if o.expires != "" || o.file != "" {
-		return usagef("--expires and --token-file are for a token, and a user with a password gets none; `pollux user renew` makes one later")
+		return usagef("--expires and --token-file apply to tokens, and a user with a password gets none; issue one later with `pollux user renew`")
 	}
 	if r.Password, err = w.read(cmd, r.Name); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (p *program) addWithPassword(cmd *cobra.Command, o tokenOptions, w password
 	defer cancel()
 	u, err := p.client().AddUser(ctx, r)
 	return p.respond(cmd, u, err, func(out io.Writer) {
-		fmt.Fprintf(out, "%s%s %s is added, with a password\n", map[bool]string{true: "would be done: "}[r.DryRun], u.Role, u.Name)
+		fmt.Fprintf(out, "%s%s %s added with a password\n", map[bool]string{true: "dry run: "}[r.DryRun], u.Role, u.Name)
 	})
 }
 
@@ -86,9 +86,9 @@ func (p *program) userPasswordCommand() *cobra.Command {
 	var w passwordOptions
 	cmd := &cobra.Command{
 		Use:   "password NAME",
-		Short: "Give a user a password, or another one",
-		Long: `Give a user a password, or another one, which is asked for. Sessions that the one before has begun end. A token stays as it
-is, and so do one-time codes.`,
+		Short: "Set or change a user's password",
+		Long: `Prompts for the new password. Sessions opened with the old password are terminated. The user's token and one-time codes
+are unchanged.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			password, err := w.read(cmd, args[0])
@@ -99,11 +99,11 @@ is, and so do one-time codes.`,
 			defer cancel()
 			u, err := p.client().SetPassword(ctx, args[0], console.SetPasswordRequest{Password: password, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, u, err, func(out io.Writer) {
-				fmt.Fprintf(out, "%s%s %s has a new password\n", map[bool]string{true: "would be done: "}[isDryRun(cmd)], u.Role, u.Name)
+				fmt.Fprintf(out, "%s%s %s has a new password\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], u.Role, u.Name)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&w.file, "password-file", "", "read the password from the first line of this file (- is standard input)")
+	cmd.Flags().StringVar(&w.file, "password-file", "", "read the password from the first line of this file, - for standard input")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -111,19 +111,19 @@ func (p *program) userTOTPCommand() *cobra.Command {
 	var off, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "totp NAME",
-		Short: "Have a user asked for one-time codes beside the password",
-		Long: `Have a user asked for a one-time code (TOTP) beside the password. It prints, this once, what the user's authenticator
-program needs: an otpauth:// address, and the same as a QR code. Another call makes another secret, and codes of the one before are
-not taken any more.`,
+		Short: "Enable or disable two-factor authentication",
+		Long: `Requires a one-time code (TOTP) in addition to the password (2FA, MFA). The secret for the authenticator app is shown
+only once, as an otpauth:// URI and a QR code. Running the command again replaces the secret and invalidates the old
+codes.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c, err := p.client().SetCodes(ctx, args[0], console.SetCodesRequest{Off: off, Operator: operator(), DryRun: dryRun})
 			return p.respond(cmd, c, err, func(out io.Writer) {
 				switch {
 				case dryRun:
-					fmt.Fprintf(out, "would be done: %s is asked for %s\n", c.Name, map[bool]string{true: "no one-time codes any more", false: "one-time codes"}[off])
+					fmt.Fprintf(out, "dry run: %s will need %s\n", c.Name, map[bool]string{true: "no one-time codes", false: "one-time codes"}[off])
 				case off:
-					fmt.Fprintf(out, "%s is asked for no one-time codes any more\n", c.Name)
+					fmt.Fprintf(out, "one-time codes disabled for %s\n", c.Name)
 				default:
 					fmt.Fprintln(out, c.URI)
 					fmt.Fprint(out, qrText(c.URI))
@@ -131,7 +131,7 @@ not taken any more.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&off, "off", false, "ask for none any more")
+	cmd.Flags().BoolVar(&off, "off", false, "disable one-time codes")
 	dryRunFlag(cmd.Flags(), &dryRun)
 	return p.withOutput(cmd)
 }
@@ -166,7 +166,7 @@ func bit(set bool) int {
 func (p *program) userSessionsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sessions",
-		Short: "List who is logged in",
+		Short: "List active login sessions",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Sessions(ctx)
@@ -177,7 +177,7 @@ func (p *program) userSessionsCommand() *cobra.Command {
 }
 
 func sessionRows(all []console.UserSession) [][]string {
-	rows := [][]string{{"USER", "SESSION", "BY", "FROM", "AT", "SINCE", "AT THE LATEST UNTIL"}}
+	rows := [][]string{{"USER", "SESSION", "BY", "FROM", "AT", "SINCE", "EXPIRES"}}
 	for _, s := range all {
 		rows = append(rows, []string{s.User, s.ID, s.Way, s.From, s.At, s.Begun.Local().Format(time.DateTime), s.Ends.Local().Format(time.DateTime)})
 	}
@@ -188,18 +188,18 @@ func (p *program) userLogoutCommand() *cobra.Command {
 	var id string
 	cmd := &cobra.Command{
 		Use:   "logout NAME",
-		Short: "End a user's sessions",
+		Short: "Terminate a user's sessions",
 		Args:  cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			all, err := p.client().EndSessions(ctx, args[0], console.EndSessionsRequest{Session: id, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				if isDryRun(cmd) {
-					fmt.Fprintln(w, "would end:")
+					fmt.Fprintln(w, "would terminate:")
 				}
 				table(w, sessionRows(all))
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&id, "session", "", "end this one alone, as `pollux user sessions` names it")
+	cmd.Flags().StringVar(&id, "session", "", "terminate only the session with this ID from \"pollux user sessions\"")
 	return p.withOutput(withDryRun(cmd))
 }

@@ -15,20 +15,20 @@ import (
 )
 
 func (p *program) placementCommand() *cobra.Command {
-	cmd := commandGroup("placement", "Say whether one more host could be lost, and have the cluster find hosts for guests", "")
+	cmd := commandGroup("placement", "Check failover capacity and manage automatic placement", "")
 	cmd.AddCommand(p.withOutput(&cobra.Command{
 		Use:   "plan",
-		Short: "Show what the loss of each host would leave, and what would be done and why",
-		Long: `Show how much memory each host has given away, which guests its loss would leave without a copy, what to buy against that, and the
-steps that are due for the guests of the pool, each with its reason. It changes nothing.`,
+		Short: "Show failover capacity and recommended moves",
+		Long: `Shows each host's allocated memory, which guests would be left without a replica if it failed, and how much capacity to
+add. Pending steps to place and balance the guests in the pool are listed with their reasons. Nothing is changed.`,
 		Args: cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			plan, err := p.client().Placement(ctx)
 			return p.respond(cmd, plan, err, func(w io.Writer) { showPlacement(w, plan) })
 		}),
 	}))
-	cmd.AddCommand(p.placementSwitchCommand("on", "Have the cluster carry out the steps of the plan, from now on"))
-	cmd.AddCommand(p.placementSwitchCommand("off", "Have the cluster only advise; a move that has begun goes on"))
+	cmd.AddCommand(p.placementSwitchCommand("on", "Enable automatic placement"))
+	cmd.AddCommand(p.placementSwitchCommand("off", "Disable automatic placement; running moves continue"))
 	return cmd
 }
 
@@ -41,7 +41,7 @@ func (p *program) placementSwitchCommand(use, short string) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("patience") && patience <= 0 {
-				return usagef("--patience %v: at least 1s", patience)
+				return usagef("--patience %v: must be at least 1s", patience)
 			}
 			plan, err := p.client().SetPlacement(cmd.Context(), console.PlacementRequest{On: use == "on", PatienceSeconds: patience.Seconds(), Operator: operator(), DryRun: o.dryRun})
 			return p.respond(cmd, plan, err, func(w io.Writer) {
@@ -52,14 +52,14 @@ func (p *program) placementSwitchCommand(use, short string) *cobra.Command {
 	}
 	o.flags(cmd, false)
 	if use == "on" {
-		cmd.Flags().DurationVar(&patience, "patience", 0, "how long a host that is away is waited for (at first: 10m)")
+		cmd.Flags().DurationVar(&patience, "patience", 0, "timeout for an unreachable host to return (initially 10m)")
 	}
 	return p.withOutput(cmd)
 }
 
 func showPlacement(w io.Writer, p *console.Placement) {
 	fmt.Fprintf(w, "%s\n\n", p.Forecast.Sentence)
-	rows := [][]string{{"HOST", "ROOM", "LABELS", "MEMORY TAKEN", "IF IT IS LOST"}}
+	rows := [][]string{{"HOST", "SERVER ROOM", "LABELS", "MEMORY ALLOCATED", "IF IT FAILS"}}
 	for _, l := range p.Forecast.Hosts {
 		taken := "-"
 		if !l.Away {
@@ -70,16 +70,16 @@ func showPlacement(w io.Writer, p *console.Placement) {
 	table(w, rows)
 	fmt.Fprintln(w)
 	for _, b := range p.Forecast.Broken {
-		fmt.Fprintf(w, "the rule of guest %s is not kept: %s\n", b.Guest, b.Text)
+		fmt.Fprintf(w, "the placement rule of guest %s is violated: %s\n", b.Guest, b.Text)
 	}
 	showSteps(w, p)
 }
 
 func showSteps(w io.Writer, p *console.Placement) {
 	if p.On {
-		fmt.Fprintf(w, "placement is on, and waits %v for a host that is away\n", time.Duration(p.PatienceSeconds*float64(time.Second)))
+		fmt.Fprintf(w, "placement is on and waits %v for an unreachable host\n", time.Duration(p.PatienceSeconds*float64(time.Second)))
 	} else {
-		fmt.Fprintln(w, "placement is off, and only advises until `pollux placement on`")
+		fmt.Fprintln(w, "placement is off and only recommends moves; enable it with `pollux placement on`")
 	}
 	for i, s := range p.Steps {
 		fmt.Fprintf(w, "%d. guest %s %s: %s\n", i+1, s.Guest, s.Text(), s.Why)
@@ -88,9 +88,9 @@ func showSteps(w io.Writer, p *console.Placement) {
 	case p.Unknown != "":
 		fmt.Fprintln(w, p.Unknown)
 	case p.More:
-		fmt.Fprintln(w, "and more after those")
+		fmt.Fprintln(w, "further steps follow")
 	case len(p.Steps) == 0:
-		fmt.Fprintln(w, "no step is due")
+		fmt.Fprintln(w, "no pending steps")
 	}
 	for _, why := range p.Waits {
 		fmt.Fprintln(w, "WAIT:", why)
@@ -101,10 +101,10 @@ func showSteps(w io.Writer, p *console.Placement) {
 type ruleOptions struct{ console.Rule }
 
 func (r *ruleOptions) flags(f *pflag.FlagSet) {
-	f.StringSliceVar(&r.Hosts, "among", nil, "in the pool: only these hosts may have it")
-	f.StringSliceVar(&r.Labels, "label", nil, "in the pool: only hosts with this label may have it; may be repeated")
-	f.StringSliceVar(&r.Apart, "apart", nil, "in the pool: guests with which it does not run on one host")
-	f.IntVar(&r.Rooms, "rooms", 0, "in the pool: 2 keeps its copies in different rooms")
+	f.StringSliceVar(&r.Hosts, "among", nil, "pool rule: use only these hosts")
+	f.StringSliceVar(&r.Labels, "label", nil, "pool rule: use only hosts with this label; repeatable")
+	f.StringSliceVar(&r.Apart, "apart", nil, "pool rule: never run on the same host as these guests (anti-affinity)")
+	f.IntVar(&r.Rooms, "rooms", 0, "pool rule: 2 keeps primary and replica in different server rooms")
 }
 
 func (r *ruleOptions) given() bool {
@@ -124,7 +124,7 @@ func (r *ruleOptions) over(rule console.Rule, given func(string) bool) *console.
 func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []string, pool bool) (hosts []string, rule *console.Rule, err error) {
 	switch pool = pool || r.given(); {
 	case pool && len(named) > 0:
-		return nil, nil, usagef("--hosts fixes the guest's hosts, and goes with none of --pool, --among, --label, --apart and --rooms")
+		return nil, nil, usagef("--hosts pins the guest's hosts and cannot be combined with --pool, --among, --label, --apart or --rooms")
 	case pool:
 		return nil, &r.Rule, nil
 	case len(named) > 0:
@@ -141,20 +141,17 @@ func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []stri
 func (p *program) guestPlacementCommand() *cobra.Command {
 	var o order
 	var rule ruleOptions
-	cmd := p.mutation("placement", "Say who chooses a guest's hosts: the cluster, or you", `Put a guest into the pool, where the cluster chooses its hosts within a rule, or fix its hosts as they are. The options are the
-whole rule: what is left out does not count any more. "pollux placement plan" shows what follows from it.
-
-  pollux guest placement dc1 pool --apart dc2 --rooms 2
-  pollux guest placement dc1 fixed`, &o, false,
+	cmd := p.mutation("placement", "Set automatic or fixed placement for a guest", `With "pool", the cluster chooses the guest's hosts according to an affinity rule. "fixed" pins the current hosts. The
+flags replace the entire rule, so omitted parts are cleared. "pollux placement plan" shows the effect.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			q := console.GuestPlacementRequest{Operator: operator(), DryRun: o.dryRun}
 			switch kind := cmd.Flags().Arg(1); {
 			case kind == "pool":
 				q.Pool = &rule.Rule
 			case kind != "fixed":
-				return nil, usagef("%q: give pool or fixed", kind)
+				return nil, usagef("%q: expected pool or fixed", kind)
 			case rule.given():
-				return nil, usagef("a guest with fixed hosts has no rule: `pollux guest hosts` changes them")
+				return nil, usagef("a guest with fixed hosts has no placement rule: change its hosts with `pollux guest hosts`")
 			}
 			return p.client().SetGuestPlacement(ctx, name, q)
 		})

@@ -46,30 +46,22 @@ func (p *program) qualifyCommand() *cobra.Command {
 	var q qualifying
 	cmd := &cobra.Command{
 		Use:   "qualify",
-		Short: "Find out whether this machine, or a pair of hosts, is fit to run guests",
-		Long: `Find out whether this machine is fit to run guests that outlive it: kernel and KVM, processor, memory, clock, disks,
-network, watchdog and fence devices; then machines of its own run here for some minutes. It takes ten minutes at most,
-needs no cluster, changes nothing, and leaves guests that run here alone. Run it as root, as the daemon runs.
+		Short: "Check that a host or a pair of hosts can run guests",
+		Long: `Validates the kernel, KVM, CPU, memory, clock, disks, network, watchdog and fence devices, then runs test guests for a
+few minutes. It takes at most ten minutes, needs no cluster, changes nothing and does not touch running guests. Run it
+as root, like the daemon.
 
-The report goes to standard output, and with --report to a file as well: a page that prints well (.html), or the document of
--o json (.json). This host's event log keeps the report's SHA-256.
+The report goes to standard output. --report also saves it as a printable page (.html) or as JSON (.json). Its SHA-256
+is recorded in this host's event log. To waive a failed check, pass its ID and a reason to --accept.
 
-  pollux qualify --report /root/qualification-$(hostname).html
+--with HOST qualifies two hosts of a running cluster as a pair; run it on one of them. It checks each link and their
+clocks, CPUs and disks. It then fails over a small test guest repeatedly, using each fault that cannot affect other
+guests, while clients verify every reply. This takes a few minutes, and everything is cleaned up on exit.
 
-A check that did not pass, and that you have a reason to live with, is accepted by its ID:
+--profile only prints the CPU and KVM capabilities, without serial numbers, names or addresses. Include it in a bug
+report if guests do not start.
 
-  pollux qualify --accept clock.synchronized="no time server on this site, set by hand monthly"
-
-With --with HOST it qualifies two hosts of a running cluster as a pair: the links between them, each alone, their clocks, processors
-and disks. Then a small guest of theirs is taken over again and again, in each way that no other guest notices, while clients check
-every reply. Run it on one of the two. It takes some minutes, and everything is removed when it ends, however it ends.
-
-  pollux qualify --with b --report /root/qualification-a-b.html
-
-With --profile it only writes what this machine's processor and KVM are like, without serial numbers, names or addresses: send
-that along when guests do not start on it.
-
-The exit code is 0 only if the machine is fit, 12 if it is not, and 13 if something that matters could not be found out.`,
+The exit code is 0 if the host is qualified, 12 if it is not, and 13 if an important check was inconclusive.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if q.profile {
@@ -79,7 +71,7 @@ The exit code is 0 only if the machine is fit, 12 if it is not, and 13 if someth
 				return err
 			}
 			if p.remote != nil && q.pair.With != "" {
-				return usagef("--with needs this host's own daemon, and not --api: the clients are on this host")
+				return usagef("--with requires the local daemon, not --api: the test clients run on this host")
 			}
 			return p.qualify(cmd, q)
 		},
@@ -87,12 +79,12 @@ The exit code is 0 only if the machine is fit, 12 if it is not, and 13 if someth
 	configFlag(cmd, &q.configPath)
 	f := cmd.Flags()
 	f.StringVar(&q.file, "report", "", "also write the report to this file, .html or .json")
-	f.StringArrayVar(&q.accept, "accept", nil, "take a check that does not pass as it is, ID=REASON; may be repeated")
-	f.DurationVar(&q.runFor, "run-for", defaultRunFor, "how long guests of its own run in all, up to 6m; 0: none is run, and nobody can say then that the machine is fit")
-	f.BoolVar(&q.profile, "profile", false, "write the profile of this machine's processor and KVM, and do nothing else")
-	f.StringVar(&q.pair.With, "with", "", "qualify this host and that one as a pair")
-	f.StringVar(&q.pair.Bridge, "bridge", "", "with --with: the bridge for the guest, as guests name it (one that both hosts have)")
-	f.IntVar(&q.pair.Rounds, "rounds", pair.DefaultRounds, "with --with: how often the guest is taken over in each way")
+	f.StringArrayVar(&q.accept, "accept", nil, "waive a failed check: ID=REASON; repeatable")
+	f.DurationVar(&q.runFor, "run-for", defaultRunFor, "total run time of the test guests, up to 6m; 0 skips them, so the host cannot qualify")
+	f.BoolVar(&q.profile, "profile", false, "only print this host's CPU and KVM profile")
+	f.StringVar(&q.pair.With, "with", "", "qualify the local host and this host as a pair")
+	f.StringVar(&q.pair.Bridge, "bridge", "", "with --with: bridge for the test guest, by the name that guests use (default: one that both hosts have)")
+	f.IntVar(&q.pair.Rounds, "rounds", pair.DefaultRounds, "with --with: number of failovers per fault type")
 	must(cmd.MarkFlagFilename("report", "html", "json"))
 	cmd.AddCommand(qualifyGuestCommand())
 	return p.withOutput(cmd)
@@ -113,27 +105,27 @@ func qualifyGuestCommand() *cobra.Command {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 		},
 	}
-	cmd.Flags().IntVar(&o.CPUs, "cpus", 1, "how many processors it has")
-	cmd.Flags().DurationVar(&o.Duration, "for", time.Minute, "how long it runs")
+	cmd.Flags().IntVar(&o.CPUs, "cpus", 1, "number of vCPUs")
+	cmd.Flags().DurationVar(&o.Duration, "for", time.Minute, "run time")
 	return cmd
 }
 
 func (q *qualifying) check() error {
 	if q.runFor < 0 || q.runFor > maxRunFor {
-		return usagef("--run-for %v: between 0 and %v", q.runFor, maxRunFor)
+		return usagef("--run-for %v: must be between 0 and %v", q.runFor, maxRunFor)
 	}
 	if q.pair.Rounds < 1 || q.pair.Rounds > pair.MaxRounds {
-		return usagef("--rounds %d: between 1 and %d", q.pair.Rounds, pair.MaxRounds)
+		return usagef("--rounds %d: must be between 1 and %d", q.pair.Rounds, pair.MaxRounds)
 	}
 	if ext := filepath.Ext(q.file); q.file != "" && ext != ".html" && ext != ".json" {
 		return usagef("--report %s: the name must end in .html or .json", q.file)
 	}
 	if info, err := os.Stat(cmp.Or(filepath.Dir(q.file), ".")); q.file != "" && (err != nil || !info.IsDir()) {
-		return usagef("--report %s: there is no such directory", q.file)
+		return usagef("--report %s: no such directory", q.file)
 	}
 	for _, a := range q.accept {
 		if id, reason, _ := strings.Cut(a, "="); id == "" || strings.TrimSpace(reason) == "" {
-			return usagef("--accept %s: give the check's ID and the reason, ID=REASON", a)
+			return usagef("--accept %s: expected a check ID and a reason, ID=REASON", a)
 		}
 	}
 	return nil
@@ -166,7 +158,7 @@ func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
 	}
 	for _, a := range q.accept {
 		if id, reason, _ := strings.Cut(a, "="); !r.Accept(id, reason) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "--accept %s: there is no such check, or no guest runs without it\n", id)
+			fmt.Fprintf(cmd.ErrOrStderr(), "--accept %s: no such check, or it is mandatory for running guests\n", id)
 		}
 	}
 	r.Finish(time.Now())
@@ -188,11 +180,11 @@ func (q *qualifying) config(named bool) (*config.Config, report.Check) {
 	cfg, err := config.Load(q.configPath)
 	switch {
 	case err == nil:
-		return cfg, ask.Passed(fmt.Sprintf("%s, of host %s", q.configPath, cfg.Name))
+		return cfg, ask.Passed(fmt.Sprintf("%s, for host %s", q.configPath, cfg.Name))
 	case errors.Is(err, fs.ErrNotExist) && !named:
-		return nil, ask.Skipped("this machine has none yet; the defaults were taken")
+		return nil, ask.Skipped("not configured yet; using defaults")
 	case errors.Is(err, fs.ErrPermission):
-		return nil, ask.NotDone("this user may not read "+q.configPath+"; the defaults were taken", "Run pollux qualify as root.")
+		return nil, ask.NotDone("no permission to read "+q.configPath+"; using defaults", "Run pollux qualify as root.")
 	}
-	return nil, ask.Failed(err.Error()+"; the defaults were taken", "Correct it, and try it with `pollux daemon --check-config`.")
+	return nil, ask.Failed(err.Error()+"; using defaults", "Correct it and validate it with `pollux daemon --check-config`.")
 }

@@ -75,11 +75,11 @@ func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q 
 	tell := func(format string, a ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", a...) }
 	switch {
 	case err == nil:
-		tell("The event log keeps the report's SHA-256, %s.", q.SHA256)
+		tell("The report's SHA-256 is recorded in the event log: %s.", q.SHA256)
 	case cfg == nil && p.remote == nil:
-		tell("This machine has no configuration, and so no event log yet. The report's SHA-256 is %s.", q.SHA256)
+		tell("This machine is not configured and has no event log yet. The report's SHA-256 is %s.", q.SHA256)
 	default:
-		return fmt.Errorf("the event log does not know of this report: %w", err)
+		return fmt.Errorf("the report was not recorded in the event log: %w", err)
 	}
 	return nil
 }

@@ -19,21 +19,19 @@ func (p *program) recoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on without a majority that is lost for good",
-		Long: `Go on from this machine alone when a majority of the voters is lost for good: burnt, stolen, or their disks
-destroyed. Where they can be brought back, do that instead. What only they had of the cluster's decisions is lost.
+		Short: "Recover the cluster after permanent loss of quorum",
+		Long: `Rebuilds the cluster from this member when a majority of the voters is destroyed or stolen. If they can be brought back,
+do that instead: cluster decisions that only they stored are lost.
 
-The daemon of this machine must not run; its guests go on meanwhile. Name every member that does not answer with
---lost: that is your word that the machine is without power. Afterwards start the daemon. Members that answer
-follow by themselves, new ones join with a token.
+Stop this member's daemon first; its guests keep running. List every unreachable member with --lost, which attests that
+it is powered off. Then start the daemon. Reachable members follow automatically, and new members join with a token.
 
-  systemctl stop pollux
-  pollux recover --lost a --lost w --accept-loss "fire in room 2, ticket 4711"
-  systemctl start pollux`,
+Exit code 9 means that the daemon is running, the cluster has quorum, a reachable member has a leader, an unreachable
+member was not listed, or this machine is no longer a valid member.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(o.Lost) == 0 || strings.TrimSpace(o.Loss) == "" {
-				return usagef("--lost and --accept-loss are needed: which machines are lost, and what is accepted to be lost with them")
+				return usagef("--lost and --accept-loss are required: list the lost members and describe the data loss you accept")
 			}
 			cfg, err := config.Load(path)
 			if err != nil {
@@ -56,7 +54,7 @@ follow by themselves, new ones join with a token.
 					}
 				}
 				for _, name := range o.Lost {
-					if _, err := confirm(cmd, yes, "lost machine", name, fmt.Sprintf("This gives %s up for good, and takes your word that it is without power", name)); err != nil {
+					if _, err := confirm(cmd, yes, "lost member", name, fmt.Sprintf("This permanently removes %s, and you attest that it is powered off", name)); err != nil {
 						return err
 					}
 				}
@@ -71,19 +69,19 @@ follow by themselves, new ones join with a token.
 		},
 	}
 	configFlag(cmd, &path)
-	cmd.Flags().StringArrayVar(&o.Lost, "lost", nil, "a machine that will not come back, and is without power; may be repeated")
-	cmd.Flags().StringVar(&o.Loss, "accept-loss", "", "what is accepted to be lost, for the event log")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm without being asked")
+	cmd.Flags().StringArrayVar(&o.Lost, "lost", nil, "member that is permanently lost and powered off; repeatable")
+	cmd.Flags().StringVar(&o.Loss, "accept-loss", "", "description of the accepted data loss, for the event log")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	dryRunFlag(cmd.Flags(), &o.DryRun)
 	return p.withOutput(cmd)
 }
 
 func recoveryText(w io.Writer, r *member.RecoverResult) {
-	fmt.Fprintf(w, "the cluster goes on from %s alone, as of entry %d of its log, without %s\n", r.Member, r.Entry, strings.Join(r.GivenUp, ", "))
+	fmt.Fprintf(w, "cluster recovered from %s at log entry %d, without %s\n", r.Member, r.Entry, strings.Join(r.GivenUp, ", "))
 	for _, name := range r.Powered {
-		fmt.Fprintf(w, "WARNING: the machine at the address of %s has power: it refuses connections. If that is %s, its guests may run still: switch it off\n", name, name)
+		fmt.Fprintf(w, "WARNING: the machine at the address of %s is powered on: it refuses connections. If it is %s, its guests may still be running: power it off\n", name, name)
 	}
 	for _, g := range r.Guests {
-		fmt.Fprintf(w, "guest %s (%s): may be lost: %s; %s\n", g.Name, g.Mode, g.Loss, g.Next)
+		fmt.Fprintf(w, "guest %s (%s): possible loss: %s; %s\n", g.Name, g.Mode, g.Loss, g.Next)
 	}
 }

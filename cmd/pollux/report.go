@@ -48,18 +48,16 @@ func (p *program) reportCommand() *cobra.Command {
 	form := reportFormat{output: &p.output}
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "Show for how long guests were protected in a month, and why not",
-		Long: `Show for how long guests were protected in a month, for how long they were not or were down, the causes, and what is left of each guest's
-objective. -o html makes a page to print or to send.`,
-		Example: `  pollux report
-  pollux report --month 2026-12 -o html > december.html`,
+		Short: "Show the monthly availability report",
+		Long: `Shows each guest's protected time, unprotected time and downtime, with the causes and the remaining budget of its
+objective (uptime SLA). Use -o html for a printable page.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now := time.Now()
 			if from, _, err := coverage.Month(month, now); err != nil {
-				return usagef("--month %s: give one like 2026-12", month)
+				return usagef("--month %s: expected a month such as 2026-12", month)
 			} else if from.After(now) {
-				return usagef("--month %s has not begun", month)
+				return usagef("--month %s is in the future", month)
 			}
 			ctx, cancel := ask(cmd)
 			defer cancel()
@@ -69,7 +67,7 @@ objective. -o html makes a page to print or to send.`,
 			case dir != "":
 				guests, now, err = archivedCoverage(cmd, dir, &trust, month)
 			case trust != (trustOptions{}):
-				err = usagef("--keys, --for and --heads belong to --archive")
+				err = usagef("--keys, --for and --heads require --archive")
 			default:
 				guests, err = p.client().Coverage(ctx, month)
 			}
@@ -90,10 +88,10 @@ objective. -o html makes a page to print or to send.`,
 			}
 		},
 	}
-	cmd.Flags().StringVar(&month, "month", "", "which month, as 2026-12 (default: the present one)")
-	cmd.Flags().StringVar(&dir, "archive", "", "directory of an archive, which is verified and read in place of the cluster")
+	cmd.Flags().StringVar(&month, "month", "", "month to report, e.g. 2026-12 (default: the current month)")
+	cmd.Flags().StringVar(&dir, "archive", "", "verify and read this archive directory instead of querying the cluster")
 	trust.flags(cmd)
-	cmd.Flags().VarP(&form, "output", "o", "how the report is written: table, json, yaml, csv or html")
+	cmd.Flags().VarP(&form, "output", "o", "output format: table, json, yaml, csv or html")
 	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml", "csv", "html"}, cobra.ShellCompDirectiveNoFileComp)))
 	return cmd
 }
@@ -105,12 +103,12 @@ func archivedCoverage(cmd *cobra.Command, dir string, trust *trustOptions, month
 		return nil, made, err
 	}
 	if warn(cmd, r.Notes); !r.KeysGiven {
-		warn(cmd, []string{"the archive was checked with its own keys only: give yours by --keys"})
+		warn(cmd, []string{"the archive was verified only with its own keys: supply yours with --keys"})
 	}
 	made = r.At.Local()
 	from, to, err := coverage.Month(month, made)
 	if err != nil || from.After(made) {
-		return nil, made, usagef("--month %s had not begun when the archive was made", month)
+		return nil, made, usagef("--month %s is later than the archive", month)
 	}
 	h, err := availability.OfArchive(r, to)
 	if err != nil {
@@ -128,9 +126,9 @@ func archivedCoverage(cmd *cobra.Command, dir string, trust *trustOptions, month
 func (p *program) whyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "why GUEST",
-		Short: "Tell the last change of a guest in a few sentences",
-		Long: `Tell the last change of a guest in a few sentences: what happened, what the guest noticed, who decided, what is being done, and what is
-left to do. It comes from the event logs of all members.`,
+		Short: "Explain a guest's last state change",
+		Long: `Summarizes the event logs of all members: what happened, the impact on the guest, who made the decision, what is in
+progress, and what you still need to do.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
@@ -172,7 +170,7 @@ func (o *objectiveTime) Set(text string) error {
 		err = coverage.Objective{UnprotectedMaxSeconds: int64(d / time.Second)}.Check()
 	}
 	if err != nil {
-		return errors.New("give a time up to 31d in a month, like 30m/month, or none")
+		return errors.New("expected up to 31d per month, such as 30m/month, or none")
 	}
 	*o = objectiveTime(d / time.Second)
 	return nil
@@ -182,10 +180,12 @@ func (p *program) guestObjectiveCommand() *cobra.Command {
 	var dryRun, countMaintenance bool
 	cmd := &cobra.Command{
 		Use:   "objective NAME TIME|none",
-		Short: "Say how long a guest may be without protection in a month",
-		Long: `Say how long a guest may be without protection in a month, as --unprotected-max of "pollux guest create" does: 30m/month. Time in which it
-is down counts, too. An alarm tells when less than a fifth of it is left, and when it is used up. "pollux report" shows what is left.
-Time in which the guest lacks protection because a host is in maintenance does not count, unless --count-maintenance is given.`,
+		Short: "Set a guest's maximum unprotected time per month",
+		Long: `This is the same objective as --unprotected-max of "pollux guest create". Downtime counts towards it. Unprotected time
+caused by host maintenance counts only with --count-maintenance.
+
+An alarm is raised when less than a fifth of the budget remains and when it is exhausted. "pollux report" shows the
+remainder.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -197,7 +197,7 @@ Time in which the guest lacks protection because a host is in maintenance does n
 			return p.respond(cmd, c, err, func(w io.Writer) { writeObjective(w, c, dryRun) })
 		},
 	}
-	cmd.Flags().BoolVar(&countMaintenance, "count-maintenance", false, "time in which a host is in maintenance counts, too")
+	cmd.Flags().BoolVar(&countMaintenance, "count-maintenance", false, "also count time during host maintenance")
 	dryRunFlag(cmd.Flags(), &dryRun)
 	return p.withOutput(cmd)
 }
@@ -208,5 +208,5 @@ func writeObjective(w io.Writer, c *console.Coverage, dryRun bool) {
 		fmt.Fprintf(w, "guest %s has no objective\n", plain.Text(c.Guest))
 		return
 	}
-	fmt.Fprintf(w, "guest %s may be without protection for %s a month; this month it was for %s\n", plain.Text(c.Guest), report.Time(c.MaxSeconds), report.Time(c.Counted()))
+	fmt.Fprintf(w, "guest %s may be unprotected for %s per month; used this month: %s\n", plain.Text(c.Guest), report.Time(c.MaxSeconds), report.Time(c.Counted()))
 }

@@ -39,6 +39,8 @@ type program struct {
 	// notices enables the notice of what a silent command is waiting for.
 	notices bool
 	notice  *waitNotice
+	// helpErr is the error of showing help, which cobra cannot return.
+	helpErr error
 }
 
 // run executes one command line and returns the exit code.
@@ -51,12 +53,14 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	p.notice.stop()
-	if err == nil {
+	switch {
+	case p.helpErr != nil:
+		err = p.helpErr
+	case err == nil:
 		return exitDone
-	}
-	if !p.begun {
-		err = explained(root, cmd, err)
-	} else {
+	case !p.begun:
+		err = explained(cmd, err)
+	default:
 		err = p.withKnownNames(cmd, err)
 	}
 	code := exitCode(err)
@@ -68,7 +72,7 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 		fmt.Fprintln(to, "pollux:", plain.Lines(text))
 	}
 	if code == exitUsage {
-		fmt.Fprintln(to, "Run `pollux help` or `pollux COMMAND --help` to see how it is used.")
+		fmt.Fprintln(to, "Run `pollux help` or `pollux COMMAND --help` for usage.")
 	}
 	if log, ok := to.(*logging.Queue); ok {
 		_ = log.Sync()
@@ -79,11 +83,11 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pollux",
-		Short: "Keep a virtual machine running when its host dies",
-		Long: `Pollux mirrors a running KVM guest to a second host, checkpoint by checkpoint. When the first
-host dies the second goes on with the guest, and nobody who talks to it loses anything.
+		Short: "Keep a virtual machine running when its host fails",
+		Long: `Pollux continuously replicates a running KVM guest to a second host. If the first host fails, the guest continues on the
+second, and its clients lose no connections or acknowledged data.
 
-Results go to standard output, errors to standard error.
+Results go to standard output and errors to standard error.
 
 ` + exitCodesHelp,
 		Version:       installed().String(),
@@ -106,36 +110,26 @@ Results go to standard output, errors to standard error.
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.Flags().Bool("version", false, "tell this program's version") // without the -v that cobra would give it
+	root.Flags().Bool("version", false, "show the version") // without the -v that cobra would give it
 	socket := os.Getenv(socketVariable)
 	if socket == "" {
 		socket = config.Config{RunDir: config.DefaultRunDir}.Socket()
 	}
-	root.PersistentFlags().StringVar(&p.socket, "socket", socket, "the daemon's Unix socket; also from "+socketVariable)
-	root.PersistentFlags().StringVar(&p.api, "api", os.Getenv(apiVariable), "as a user with a token: ask this member's API, NAME@ADDRESS:PORT; also from "+apiVariable)
-	root.PersistentFlags().StringVar(&p.apiToken, "api-token-file", os.Getenv(apiTokenVariable), "file with the user's token, - for standard input; also from "+apiTokenVariable)
-	root.AddGroup(
-		&cobra.Group{ID: "guests", Title: "Guests:"},
-		&cobra.Group{ID: "cluster", Title: "The cluster:"},
-		&cobra.Group{ID: "try", Title: "Trying and measuring:"},
-	)
-	add := func(group string, commands ...*cobra.Command) {
-		for _, c := range commands {
-			c.GroupID = group
-			root.AddCommand(c)
-		}
-	}
-	add("guests", p.guestCommand(), p.statusCommand(), p.whyCommand(), p.reportCommand(), p.eventsCommand())
-	add("cluster", p.setupCommand(), p.initCommand(), p.joinCommand(), p.tokenCommand(), p.memberCommand(), p.recoverCommand(), p.fenceCommand(), p.userCommand(), p.certCommand(), p.cpuCommand(), p.hostCommand(), p.hostShutdownCommand(), p.witnessCommand(), p.roleCommand())
-	add("cluster", p.upgradeCommand(), p.placementCommand())
-	add("guests", p.alarmCommand())
-	add("guests", p.tasksCommand())
-	add("guests", p.loadCommand())
-	add("guests", p.evidenceCommand())
+	root.PersistentFlags().StringVar(&p.socket, "socket", socket, "Unix socket of the daemon; also set by "+socketVariable)
+	root.PersistentFlags().StringVar(&p.api, "api", os.Getenv(apiVariable), "connect to a remote member's API with a user token: NAME@ADDRESS:PORT; also set by "+apiVariable)
+	root.PersistentFlags().StringVar(&p.apiToken, "api-token-file", os.Getenv(apiTokenVariable), "file with the user's token, - for standard input; also set by "+apiTokenVariable)
+	addGroup(root, "Guests and data", p.guestCommand(), p.diskCommand(), p.backupCommand(), p.siteCommand())
+	addGroup(root, "Monitoring", p.statusCommand(), p.alarmCommand(), p.alertCommand(), p.tasksCommand(), p.loadCommand(),
+		p.whyCommand(), p.eventsCommand(), p.reportCommand(), p.evidenceCommand())
+	addGroup(root, "Installation", p.setupCommand(), p.initCommand(), p.joinCommand(), p.tokenCommand(), p.witnessCommand(), p.roleCommand())
+	addGroup(root, "Cluster", p.hostCommand(), p.hostShutdownCommand(), p.memberCommand(), p.recoverCommand(), p.fenceCommand(),
+		p.userCommand(), p.certCommand(), p.cpuCommand(), p.upgradeCommand(), p.placementCommand())
+	addGroup(root, "Testing", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
 	root.AddCommand(p.versionCommand(), openAPICommand())
-	p.addRooms(root, add)
+	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), newMinderCommand(), manPagesCommand())
 	p.addHabits(root)
 	p.completeNames(root)
+	p.addHelp(root)
 	return root
 }
 
@@ -145,7 +139,7 @@ func (p *program) connect(cmd *cobra.Command) error {
 		return nil
 	}
 	if p.apiToken == "" {
-		return usagef("--api needs --api-token-file: a file with the token that `pollux user add` has printed")
+		return usagef("--api requires --api-token-file: a file with the token printed by `pollux user add`")
 	}
 	token, err := readToken(cmd, p.apiToken)
 	if err != nil {

@@ -24,21 +24,21 @@ import (
 // tellSealKey is a part of what founding or joining says.
 func tellSealKey(w io.Writer, key string) {
 	if key != "" {
-		fmt.Fprintf(w, "\nThis machine signs its logs with the key below. Note it with those of the other machines, and give them to your auditor:\n\n%s\n", key)
+		fmt.Fprintf(w, "\nThis member signs its logs with the key below. Record the keys of all members and give them to your auditor:\n\n%s\n", key)
 	}
 }
 
 func (p *program) eventsSealsCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "seals",
-		Short: "Show the sealed logs that a member holds, and who has cosigned them",
+		Short: "List a member's sealed logs and their cosigners",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Seals(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				rows := [][]string{{"LOG", "STATE", "RECORDS", "SIZE", "COSIGNED", "BY", "LAST AT"}}
 				for _, l := range all.Logs {
-					state := map[bool]string{true: "written", false: "ended"}[l.Current]
+					state := map[bool]string{true: "active", false: "closed"}[l.Current]
 					rows = append(rows, []string{l.Log, state, fmt.Sprint(l.Records), bytesText(uint64(l.Bytes)), fmt.Sprint(l.Cosigned), strings.Join(l.Cosigners, ", "), utcText(l.At)})
 				}
 				table(w, rows)
@@ -60,11 +60,10 @@ func utcText(t time.Time) string {
 func (p *program) eventsKeysCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "keys",
-		Short: "Print the keys with which the members sign their logs",
-		Long: `Print the public keys with which the members sign their logs, one in a line, as the asked member knows them. An auditor notes them once, and
-verifies archives with them. To trust no single machine he compares what two members print.`,
-		Example: "  pollux events keys > keys.txt",
-		Args:    cobra.NoArgs,
+		Short: "Print the members' public log signing keys",
+		Long: `Prints one key per line, as known to this member. An auditor records the keys once and uses them to verify archives. To
+avoid trusting a single member, compare the output of two.`,
+		Args: cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Seals(ctx)
 			if err != nil {
@@ -77,7 +76,7 @@ verifies archives with them. To trust no single machine he compares what two mem
 				}
 			}
 			if len(keys) == 0 {
-				return console.Errorf(console.CodeUnavailable, "%s has not sealed its log yet: try again, and look at `pollux alarm list`", plain.Text(all.Member))
+				return console.Errorf(console.CodeUnavailable, "%s has not sealed its log yet: try again, and check `pollux alarm list`", plain.Text(all.Member))
 			}
 			return p.write(cmd.OutOrStdout(), keys, func(w io.Writer) { fmt.Fprintln(w, strings.Join(keys, "\n")) })
 		}),
@@ -91,32 +90,31 @@ func (p *program) eventsAcceptCommand() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "accept MEMBER --reason TEXT",
-		Short: "Say why a member's log is not what it had signed, and end that alarm",
-		Long: `Say why the log of a member is not what it had signed, and end the alarms about that. Give this order at another member. The reason is recorded,
-and each archive shows it beside what was found. Nothing is deleted. It also explains why a member had withheld its heads.`,
-		Example: `  pollux events accept a --reason "restored from the backup of Monday, ticket 4711"`,
-		Args:    cobra.ExactArgs(1),
+		Short: "Accept a mismatch in a member's sealed log",
+		Long: `Records why a member's log differs from what it signed, or why it withheld its log heads, and clears the related alarms.
+Run this on a different member. Every archive shows the reason next to the finding. Nothing is deleted.`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if reason == "" {
-				return usagef("say by --reason what has happened to the log")
+				return usagef("--reason is required: describe what happened to the log")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), acceptTime)
 			defer cancel()
 			done, err := p.client().Accept(ctx, console.AcceptRequest{Name: args[0], Reason: reason, Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
-				return p.wouldDo(cmd, done, err, "accept what was found in the logs of "+args[0])
+				return p.wouldDo(cmd, done, err, "accept the findings in the logs of "+args[0])
 			}
 			return p.write(cmd.OutOrStdout(), done, func(w io.Writer) {
 				if done.Findings > 0 {
-					fmt.Fprintf(w, "what was found in the logs of %s is accepted; an alarm about a rewritten log ends within a minute\n", done.Member)
+					fmt.Fprintf(w, "findings in the logs of %s accepted; an alarm about a rewritten log clears within a minute\n", done.Member)
 				}
 				for _, name := range done.Away {
-					fmt.Fprintf(w, "%s was not reached: if it has an alarm when it is back, give this order again\n", name)
+					fmt.Fprintf(w, "%s is unreachable: if it raises an alarm when it returns, run this command again\n", name)
 				}
 			})
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "what has happened, for the auditor")
+	cmd.Flags().StringVar(&reason, "reason", "", "explanation for the auditor")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -124,53 +122,54 @@ func (p *program) eventsExportCommand() *cobra.Command {
 	var words string
 	cmd := &cobra.Command{
 		Use:   "export DIR --for TEXT",
-		Short: "Write the sealed logs of all members into a new directory, for an auditor",
-		Long: `Write the sealed logs of all members, present and former, into a new directory that can be verified far from the cluster. Each member first records
-the text of --for: let the auditor choose it, and he knows that the archive is not older than his question.
+		Short: "Export all sealed logs as an audit archive",
+		Long: `Writes the sealed logs of all current and former members to a new directory that can be verified offline. Each member
+first records the --for text. If the auditor chooses that text, it proves that the archive was created after the
+request.
 
-It ends with 1 if the archive proves nothing, as when no second member is there. For a selection of events use ` + "`pollux events --to FILE`.",
-		Example: `  pollux events export visit-4711 --for "HHS visit 4711"`,
-		Args:    cobra.ExactArgs(1),
+The exit code is 1 if the archive cannot be proven, for example when no second member is reachable. To export selected
+events, use "pollux events --to FILE".`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if words == "" {
-				return usagef("say by --for what the archive is for, in the auditor's words")
+				return usagef("--for is required: the purpose of the archive, as worded by the auditor")
 			}
 			dir := filepath.Clean(args[0])
 			progress := newLogProgress(cmd)
 			if err := p.fetchArchive(cmd.Context(), dir, console.ArchiveRequest{For: words, Operator: operator(), DryRun: isDryRun(cmd)}, progress); err != nil || isDryRun(cmd) {
 				if cmd.Context().Err() != nil {
-					return fmt.Errorf("%s is not written: %w", dir, errLogWorkInterrupted)
+					return fmt.Errorf("%s was not written: %w", dir, errLogWorkInterrupted)
 				}
 				return p.wouldDo(cmd, &struct{}{}, err, "write the sealed logs to "+dir)
 			}
 			r, err := archive.VerifyWithProgress(os.DirFS(dir), archive.Trust{For: words}, progress.report)
 			if errors.Is(err, errLogWorkInterrupted) {
-				return fmt.Errorf("%s is written, but its verification was interrupted: run `%s`", dir, plain.Shell("pollux", "events", "verify", dir))
+				return fmt.Errorf("%s was written, but its verification was interrupted: run `%s`", dir, plain.Shell("pollux", "events", "verify", dir))
 			}
 			if err != nil {
-				return fmt.Errorf("%s is written, and proves nothing: %w", dir, err)
+				return fmt.Errorf("%s was written, but failed verification: %w", dir, err)
 			}
 			return p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
 				tellArchive(w, r)
-				fmt.Fprintf(w, "\n%s is written. The auditor verifies it with the keys that he has noted: `%s`, or verify.py in it\n",
+				fmt.Fprintf(w, "\n%s was written. The auditor can verify it with the recorded keys: `%s`, or the included verify.py\n",
 					plain.Text(dir), plain.Shell("pollux", "events", "verify", dir, "--keys", "FILE"))
 			})
 		},
 	}
-	cmd.Flags().StringVar(&words, "for", "", "what the archive is for, in the auditor's own words")
+	cmd.Flags().StringVar(&words, "for", "", "purpose of the archive, as worded by the auditor")
 	return p.withOutput(withDryRun(cmd))
 }
 
 // fetchArchive gives the directory its name once it is complete.
 func (p *program) fetchArchive(ctx context.Context, dir string, q console.ArchiveRequest, progress *logProgress) error {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) && err != nil {
-		return fmt.Errorf("make the archive: %w", err)
+		return fmt.Errorf("create the archive: %w", err)
 	} else if err == nil {
-		return console.Errorf(console.CodeRefused, "%s is there already: name a new directory", dir)
+		return console.Errorf(console.CodeRefused, "%s already exists: specify a new directory", dir)
 	}
 	part, err := os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+".part")
 	if err != nil {
-		return fmt.Errorf("make the archive: %w", err)
+		return fmt.Errorf("create the archive: %w", err)
 	}
 	defer os.RemoveAll(part)
 	stop := progress.waiting("waiting for the members to confirm the archive and check their logs")
@@ -193,9 +192,9 @@ func (p *program) fetchArchive(ctx context.Context, dir string, q console.Archiv
 type trustOptions struct{ keys, words, heads string }
 
 func (o *trustOptions) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&o.keys, "keys", "", "for an archive: file with the members' keys that you have noted, one in a line")
-	cmd.Flags().StringVar(&o.words, "for", "", "for an archive: the words that you have asked it to be made for")
-	cmd.Flags().StringVar(&o.heads, "heads", "", "for an archive: file with heads that have left the cluster earlier, in mails, syslog lines or checkpoints")
+	cmd.Flags().StringVar(&o.keys, "keys", "", "for an archive: file with the member keys you recorded, one per line")
+	cmd.Flags().StringVar(&o.words, "for", "", "for an archive: the purpose text that you requested")
+	cmd.Flags().StringVar(&o.heads, "heads", "", "for an archive: file with log heads received earlier by email, syslog or as checkpoints")
 }
 
 // trustFileMax bounds these files: the heads of ten years' mails fit.
@@ -240,12 +239,12 @@ func (p *program) verifyArchive(cmd *cobra.Command, dir string, o *trustOptions)
 			fmt.Fprintln(w, "\nPROVEN with your keys")
 			return
 		}
-		fmt.Fprintf(w, "\nWHOLE IN ITSELF, but checked with its own keys only. Compare them with those that you have noted, or give yours by --keys:\n%s\n", strings.Join(r.Keys, "\n"))
+		fmt.Fprintf(w, "\nSELF-CONSISTENT, but verified only with its own keys. Compare them with the keys you recorded, or supply yours with --keys:\n%s\n", strings.Join(r.Keys, "\n"))
 	})
 }
 
 func tellArchive(w io.Writer, r *archive.Report) {
-	fmt.Fprintf(w, "Made for \"%s\" at %s, packed by %s, confirmed by %s\n\n", r.For, utcText(r.At), r.By, strings.Join(r.Confirmed, ", "))
+	fmt.Fprintf(w, "Created for \"%s\" at %s, packed by %s, confirmed by %s\n\n", r.For, utcText(r.At), r.By, strings.Join(r.Confirmed, ", "))
 	rows := [][]string{{"LOG", "RECORDS", "COSIGNED", "BY", "SEALED SINCE", "LAST AT"}}
 	for _, l := range r.Logs {
 		rows = append(rows, []string{l.Log, fmt.Sprint(l.Records), fmt.Sprint(l.Cosigned), strings.Join(l.Cosigners, ", "), utcText(l.Since), utcText(l.Until)})

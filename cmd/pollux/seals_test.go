@@ -67,7 +67,7 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 		want []string
 	}{
 		{[]string{"events", "verify", dir, "--keys", keys, "--for", "visit"}, 0, []string{"confirmed by a, b", "NOTE: a has begun its reports anew", "PROVEN with your keys"}},
-		{[]string{"events", "verify", dir}, 0, []string{"its own keys only", b.String()}},
+		{[]string{"events", "verify", dir}, 0, []string{"only with its own keys", b.String()}},
 		{[]string{"events", "verify", dir, "--for", "another"}, 1, []string{"NOT PROVEN"}},
 		{[]string{"report", "--archive", dir, "--keys", keys, "-o", "json"}, 0, []string{`"unprotected_seconds": 3600`, `"protected_seconds": 10800`, "begun its reports anew"}},
 		{[]string{"report", "--archive", dir, "--for", "another"}, 1, []string{"NOT PROVEN"}},

@@ -79,15 +79,13 @@ func (p *program) setupCommand() *cobra.Command {
 	s.service = unit{s}
 	cmd := &cobra.Command{
 		Use:   "setup",
-		Short: "Make this machine a member: propose its configuration, and found or join a cluster",
-		Long: `Make this machine a member of a cluster. It looks whether the machine is fit, proposes a configuration from what the machine has,
-shows it, and asks before it writes it. Then it founds a cluster, or joins one with a token, and has systemd start the daemon. In a
-new cluster it makes the console's first user. In the end it says what to do next. A configuration that is there stays as it is, and is used.
+		Short: "Configure this machine and create or join a cluster",
+		Long: `The installation wizard checks the machine, proposes a configuration and prompts before writing it. An existing
+configuration is used unchanged. It then creates a cluster or joins one with a token, starts the daemon through systemd,
+and prints the next steps. In a new cluster it also creates the first web console user.
 
-Run it on the first host, then on the others with the tokens that it has printed. For scripts:
-
-  pollux setup --yes --admit b=host --admit w=witness -o json
-  pollux setup --yes --token-file b.token`,
+Run it on the first host, then on the other members with the tokens it prints. Exit code 12 means that the machine
+cannot run guests and nothing was written.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s.ask = newAsker(cmd, s.yes)
@@ -97,30 +95,30 @@ Run it on the first host, then on the others with the tokens that it has printed
 	configFlag(cmd, &s.config)
 	f := cmd.Flags()
 	f.StringVar(&s.tokenFile, "token-file", "", "join with the token in this file, - for standard input")
-	f.StringArrayVar(&s.admit, "admit", nil, "found a cluster, and print a token for this machine: NAME=host or NAME=witness; may be repeated")
-	f.BoolVar(&s.wish.Witness, "witness", false, "this machine is the witness, which runs no guests")
-	f.StringVar(&s.wish.Name, "name", "", "the machine's name in the cluster, in place of its host name")
-	f.StringVar(&s.wish.Address, "address", "", "the IP address at which the other members reach this machine")
-	f.StringArrayVar(&s.wish.Replication, "replication", nil, "the IP address for copies of guests; may be repeated, the preferred link first")
-	f.StringArrayVar(&s.wish.Bridges, "bridge", nil, "a bridge for guests, BRIDGE or NAME=BRIDGE with the name that guests use; may be repeated")
-	f.BoolVar(&s.wish.NoAPI, "no-api", false, "offer no pages and no API on the network")
-	f.StringVar(&s.wish.APIName, "api-name", "", "the DNS name by which browsers find this machine")
-	f.StringVar(&s.wish.Certificate, "api-certificate-file", "", "a certificate of the site's own for that name, with those of its issuers (PEM)")
-	f.StringVar(&s.wish.Key, "api-key-file", "", "the key of that certificate (PEM)")
-	f.StringVar(&s.stateDir, "state-dir", "", "where the disks of guests and the cluster's log will lie, in place of "+config.DefaultStateDir)
-	f.StringVar(&s.user.name, "user", "", "make this administrator in the new cluster, with a password that is asked for")
-	f.StringVar(&s.user.from.file, "password-file", "", "read that password from the first line of this file (- is standard input)")
-	f.DurationVar(&s.valid, "valid", time.Hour, "how long the tokens are good")
-	f.BoolVar(&s.start, "start", true, "have systemd start the daemon")
-	f.BoolVar(&s.check, "check", true, "look first whether the machine is fit")
-	f.BoolVar(&s.yes, "yes", false, "ask nothing, and take what is proposed")
-	f.BoolVar(&s.dryRun, "dry-run", false, "show the proposal, and do nothing")
+	f.StringArrayVar(&s.admit, "admit", nil, "create a cluster and print a join token for this member, NAME=host or NAME=witness; repeatable")
+	f.BoolVar(&s.wish.Witness, "witness", false, "set up the witness, which runs no guests")
+	f.StringVar(&s.wish.Name, "name", "", "member name (default: the host name)")
+	f.StringVar(&s.wish.Address, "address", "", "IP address at which other members reach this one")
+	f.StringArrayVar(&s.wish.Replication, "replication", nil, "IP address for replication; repeatable, preferred link first")
+	f.StringArrayVar(&s.wish.Bridges, "bridge", nil, "bridge for guests: BRIDGE, or NAME=BRIDGE to set the name that guests use; repeatable")
+	f.BoolVar(&s.wish.NoAPI, "no-api", false, "disable the web console and the network API")
+	f.StringVar(&s.wish.APIName, "api-name", "", "DNS name of the web console")
+	f.StringVar(&s.wish.Certificate, "api-certificate-file", "", "your own certificate for that name, with its chain (PEM)")
+	f.StringVar(&s.wish.Key, "api-key-file", "", "private key of the web console certificate (PEM)")
+	f.StringVar(&s.stateDir, "state-dir", "", "directory for guest disks and the cluster log, instead of "+config.DefaultStateDir)
+	f.StringVar(&s.user.name, "user", "", "create this administrator in the new cluster; prompts for a password")
+	f.StringVar(&s.user.from.file, "password-file", "", "read the password for --user from the first line of this file, - for standard input")
+	f.DurationVar(&s.valid, "valid", time.Hour, "how long the tokens are valid")
+	f.BoolVar(&s.start, "start", true, "start the daemon through systemd")
+	f.BoolVar(&s.check, "check", true, "check the machine's suitability first")
+	f.BoolVar(&s.yes, "yes", false, "accept the proposal without prompting")
+	f.BoolVar(&s.dryRun, "dry-run", false, "show the proposal without changing anything")
 	return p.withOutput(cmd)
 }
 
 func (s *settingUp) run(cmd *cobra.Command) error {
 	if s.tokenFile != "" && len(s.admit) > 0 {
-		return usagef("--token-file joins a cluster, and --admit founds one: give one of the two")
+		return usagef("--token-file joins a cluster and --admit creates one: specify only one")
 	}
 	there, err := setup.IsSet(s.config)
 	if err != nil {
@@ -130,7 +128,7 @@ func (s *settingUp) run(cmd *cobra.Command) error {
 		if cfg, err := config.Load(s.config); err != nil {
 			return err
 		} else if id, err := pki.Load(cfg.PKIDir()); err == nil {
-			return console.Errorf(console.CodeRefused, "this machine is the %s %s of a cluster already: `pollux status` shows it", id.Role(), id.Name())
+			return console.Errorf(console.CodeRefused, "this machine is already %s %s of a cluster: see `pollux status`", id.Role(), id.Name())
 		}
 	}
 	s.appliance = s.wish.ForAppliance(s.config)
@@ -147,7 +145,7 @@ func (s *settingUp) run(cmd *cobra.Command) error {
 	}
 	var cfg *config.Config
 	if there {
-		s.ask.tell("%s is there, and stays as it is.\n", s.config)
+		s.ask.tell("%s already exists and is left unchanged.\n", s.config)
 		if cfg, err = config.Load(s.config); err == nil {
 			err = s.suits(cmd.Context(), cfg)
 		}
@@ -176,7 +174,7 @@ func (s *settingUp) intent(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if len(s.admit) == 0 && !s.ask.can && !s.dryRun {
-		return usagef("say what this machine is to do: --admit NAME=host founds a cluster, --token-file joins one")
+		return usagef("specify --admit NAME=host to create a cluster, or --token-file to join one")
 	}
 	if len(s.admit) == 0 && s.ask.can {
 		question := "Join token from the first host"
@@ -197,7 +195,7 @@ func (s *settingUp) intent(cmd *cobra.Command) (err error) {
 		}
 	}
 	if s.wish.Witness {
-		return usagef("a cluster begins with a host: set the witness up afterwards, with a token")
+		return usagef("the first member must be a host: set up the witness afterwards, with a token")
 	}
 	for _, a := range s.admit {
 		if _, _, err := admitted(a); err != nil {
@@ -234,7 +232,7 @@ func (s *settingUp) askOthers() error {
 func (s *settingUp) configure() (*config.Config, error) {
 	hostname, err := os.Hostname()
 	if err != nil {
-		return nil, fmt.Errorf("find this machine's name: %w", err)
+		return nil, fmt.Errorf("get the host name: %w", err)
 	}
 	links, err := s.links()
 	if err != nil {
@@ -266,7 +264,7 @@ func (s *settingUp) configure() (*config.Config, error) {
 	if ok, err := s.ask.yesNo("Write "+s.config, true); err != nil {
 		return nil, err
 	} else if !ok {
-		return nil, console.Errorf(console.CodeNeedsConfirmation, "nothing was written. `pollux help setup` lists the options for other values; or write %s yourself and run `pollux setup` again", s.config)
+		return nil, console.Errorf(console.CodeNeedsConfirmation, "nothing was written. See `pollux help setup` for flags that change the values, or write %s yourself and run `pollux setup` again", s.config)
 	}
 	if err := setup.Write(s.config, text); err != nil {
 		if errors.Is(err, os.ErrPermission) {
@@ -292,17 +290,17 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 			if cfg.ReplicationAddress == "" {
 				again += " --role witness"
 			}
-			return nil, fmt.Errorf("%w. The configuration is written: run `pollux setup` again. If the token is used up, `%s` on the first host issues another one", err, again)
+			return nil, fmt.Errorf("%w. The configuration was written: run `pollux setup` again. If the token was already used, issue another with `%s` on the first host", err, again)
 		}
 		r.Cluster, r.Role, r.SealKey = joined.ClusterID, joined.Role, joined.SealKey
 		if r.Role == string(pki.RoleHost) && cfg.ReplicationAddress == "" {
-			return nil, console.Errorf(console.CodeRefused, "the token has made this machine a host, and %s is that of a witness: add replication_address, and start the daemon", s.config)
+			return nil, console.Errorf(console.CodeRefused, "this machine joined as a host, but %s is a witness configuration: add replication_address and start the daemon", s.config)
 		}
 		return r, nil
 	}
 	for _, a := range s.admit {
 		if name, _, _ := admitted(a); name == cfg.Name {
-			return nil, usagef("--admit %s: that is this machine itself. %s is written; run `pollux setup` again, with another name for the other machine", plain.Shell(a), s.config)
+			return nil, usagef("--admit %s: that is this machine's own name. %s was written; run `pollux setup` again with a different name for the other member", plain.Shell(a), s.config)
 		}
 	}
 	founded, err := member.Init(cfg)

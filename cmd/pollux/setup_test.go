@@ -117,13 +117,13 @@ func TestSetup(t *testing.T) {
 		}
 	}
 	next := regexp.MustCompile("on the machine b, .*`pollux setup --name b`.*\n\n(pollux1\\S+)\n").FindStringSubmatch(out)
-	if next == nil || !strings.Contains(out, "on the machine w, within 1h: run `pollux setup --name w --witness`") || !strings.Contains(out, "ca.key") {
+	if next == nil || !strings.Contains(out, "on w, within 1h: run `pollux setup --name w --witness`") || !strings.Contains(out, "ca.key") {
 		t.Fatalf("what comes next is missing:\n%s", out)
 	}
 	if !strings.HasPrefix(lastLine(out), "Next: set up b and w") || !strings.Contains(out, "`pollux user add admin ") {
 		t.Errorf("the last line, or how a user is made:\n%s", out)
 	}
-	if _, _, err := a.setup(t, "\n\n\nyes\n", "name", "a"); err == nil || !strings.Contains(err.Error(), "host a of a cluster already") {
+	if _, _, err := a.setup(t, "\n\n\nyes\n", "name", "a"); err == nil || !strings.Contains(err.Error(), "already host a of a cluster") {
 		t.Errorf("once more: %v", err)
 	}
 	client := a.serve(t)
@@ -168,7 +168,7 @@ func TestSetupByAScript(t *testing.T) {
 	if err := os.WriteFile(a.config(), []byte(foreign), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := a.setup(t, "", "admit", "b=host"); exitCode(err) != exitUsage || !strings.Contains(err.Error(), "192.0.2.1:7800 is not an address of this machine") || exists(filepath.Join(a.dir, "state", "pki")) {
+	if _, _, err := a.setup(t, "", "admit", "b=host"); exitCode(err) != exitUsage || !strings.Contains(err.Error(), "192.0.2.1:7800 is not a local address") || exists(filepath.Join(a.dir, "state", "pki")) {
 		t.Errorf("another machine's configuration: %v", err)
 	}
 	if err := os.WriteFile(a.config(), []byte(own), 0o600); err != nil {
@@ -176,7 +176,7 @@ func TestSetupByAScript(t *testing.T) {
 	}
 	out, said, err := a.setup(t, "", "name", "other", "admit", "b=host")
 	now, _ := os.ReadFile(a.config())
-	if err != nil || string(now) != own || !strings.Contains(out, "mine is the first host") || !strings.Contains(said, "stays as it is") {
+	if err != nil || string(now) != own || !strings.Contains(out, "mine is the first host") || !strings.Contains(said, "is left unchanged") {
 		t.Errorf("%v\n%s\n%s\n%s", err, now, out, said)
 	}
 }
@@ -203,7 +203,7 @@ func TestWhetherAConfigurationFits(t *testing.T) {
 		"good":      {text: text("a", ""), out: "a.toml is good\n"},
 		"idle":      {text: text("a", "[flapping]\noff = true\nfaults = 9\n"), out: "a.toml can be used, but look at", said: "flapping.off"},
 		"renamed":   {text: text("pollux-a", ""), wrong: `certificate "a"`},
-		"no way in": {text: text("a", "api_address = \"192.0.2.1:7702\"\n"), out: "a.toml can be used", said: "nobody reaches its API and pages"},
+		"no way in": {text: text("a", "api_address = \"192.0.2.1:7702\"\n"), out: "a.toml can be used", said: "but its API and web console are not remotely reachable"},
 	} {
 		for _, check := range []bool{true, false} {
 			var o, e bytes.Buffer

@@ -35,12 +35,12 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 	if err := errors.Join(append(errs, checkSite(cfg))...); err != nil {
 		return fmt.Errorf("%w: %s: %w", config.ErrInvalid, path, err)
 	}
-	good, on := "is good", ""
+	good, on := "is valid", ""
 	if len(v.Lacks) > 0 {
-		on = " for a machine with " + strings.Join(v.Lacks, " and ") + ", which this one has not"
+		on = " for a machine with " + strings.Join(v.Lacks, " and ") + ", which this one lacks"
 	}
 	if len(v.Warnings) > 0 {
-		good, on = "can be used"+on, ", but look at what is said above"
+		good, on = "can be used"+on, ", but check the warnings above"
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s %s%s\n", path, good, on)
 	return nil

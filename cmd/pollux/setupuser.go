@@ -30,9 +30,9 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 	possible := s.token == "" && s.service.usable(cmd.Context())
 	switch {
 	case u.name == "" && u.from.file != "":
-		return usagef("--password-file is for the user that --user names")
+		return usagef("--password-file requires --user")
 	case u.name != "" && !possible:
-		return usagef("--user is for the first host, where systemd starts the daemon. Leave it out, and run `pollux user add` once the daemon runs")
+		return usagef("--user works only on the first host, when systemd starts the daemon. Omit it and run `pollux user add` once the daemon is running")
 	case !possible || s.dryRun:
 		return nil
 	case u.name != "":
@@ -43,7 +43,7 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 		return nil
 	}
 	for u.name == "" {
-		name, err := s.ask.question("Name of the console's first user, or "+noUser, "admin")
+		name, err := s.ask.question("Name of the first web console user, or "+noUser, "admin")
 		if err != nil || name == noUser {
 			return err
 		}
@@ -82,7 +82,7 @@ func (s *settingUp) addUser(ctx context.Context, cfg *config.Config) error {
 	}
 	r := console.AddUserRequest{Name: s.user.name, Role: access.Administrator, Password: s.user.password, Operator: operator()}
 	if _, err := client.AddUser(ctx, r); err != nil {
-		return fmt.Errorf("the cluster is there, but its user is not: %w. Run `pollux user add %s --role administrator --password`", err, plain.Shell(r.Name))
+		return fmt.Errorf("the cluster was created, but the user was not: %w. Run `pollux user add %s --role administrator --password`", err, plain.Shell(r.Name))
 	}
 	return nil
 }

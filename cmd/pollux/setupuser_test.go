@@ -43,15 +43,15 @@ func TestSetupMakesTheFirstUser(t *testing.T) {
 		}
 	}
 	const good = "a few good words"
-	refused(good, "where systemd starts the daemon", "user", "ada")
+	refused(good, "when systemd starts the daemon", "user", "ada")
 	service := &served{t: t, b: a}
 	a.service = service
 	refused("short", "at least 10", "user", "ada")
 	refused(good, "--user", "user", "a\tb")
-	refused(good, "--password-file is for")
+	refused(good, "--password-file requires")
 
 	out, said, err := a.setup(t, "", "name", "a", "admit", "b=host", "user", "ada", "password-file", file)
-	if err != nil || !strings.Contains(out, "https://"+a.address+":7702, where ada can log in") || strings.Contains(out+said, good) {
+	if err != nil || !strings.Contains(out, "https://"+a.address+":7702. Log in as ada") || strings.Contains(out+said, good) {
 		t.Fatalf("%v\n%s\n%s", err, said, out)
 	}
 	users, err := service.daemon.Users(t.Context())

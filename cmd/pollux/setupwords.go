@@ -47,7 +47,7 @@ func (a *asker) question(what, proposal string) (string, error) {
 	noticeOf(a.out).answered()
 	if err != nil && (err != io.EOF || line == "") {
 		a.tell("\n")
-		return "", console.Errorf(console.CodeNeedsConfirmation, "there was no answer; nothing was done")
+		return "", console.Errorf(console.CodeNeedsConfirmation, "no input; nothing was changed")
 	}
 	if line = strings.TrimSpace(line); line == "" {
 		return proposal, nil
@@ -95,7 +95,7 @@ func (a *asker) show(p *setup.Proposal, path string, text []byte) {
 func admitted(text string) (name string, role pki.Role, err error) {
 	name, r, _ := strings.Cut(text, "=")
 	if role = pki.Role(r); name == "" || !role.Valid() {
-		return "", "", usagef("--admit %s: NAME=host or NAME=witness", text)
+		return "", "", usagef("--admit %s: expected NAME=host or NAME=witness", text)
 	}
 	if err := names.Machine(name); err != nil {
 		return "", "", usagef("--admit: %w", err)
@@ -106,7 +106,7 @@ func admitted(text string) (name string, role pki.Role, err error) {
 // look finds out whether the machine is fit, by what can be seen at once: `pollux qualify` runs guests as well.
 func (s *settingUp) look(cmd *cobra.Command) error {
 	r := report.New(programVersion(), operator(), time.Now())
-	s.ask.tell("Looking at this machine…\n")
+	s.ask.tell("Checking this machine…\n")
 	if err := host.Qualify(cmd.Context(), host.Options{Witness: s.wish.Witness, Version: programVersion()}, steps.New(r, nil), r); err != nil {
 		return err
 	}
@@ -124,9 +124,9 @@ func (s *settingUp) look(cmd *cobra.Command) error {
 		return nil
 	}
 	if !s.ask.can {
-		return &exitError{code: exitUnfit, err: fmt.Errorf("no guest can run on this machine. Put that right, or go on with --check=false")}
+		return &exitError{code: exitUnfit, err: fmt.Errorf("no guest can run on this machine. Fix the problem, or continue with --check=false")}
 	}
-	if ok, err := s.ask.yesNo("No guest can run here until this is put right. Go on anyway", false); err != nil || ok {
+	if ok, err := s.ask.yesNo("No guest can run here until this is fixed. Continue anyway", false); err != nil || ok {
 		return err
 	}
 	return &exitError{code: exitUnfit, err: fmt.Errorf("nothing was written: no guest can run on this machine")}
@@ -156,16 +156,16 @@ func (s *settingUp) next(w io.Writer, r *setupResult) {
 		fmt.Fprintf(w, "\nStart its daemon: `systemctl enable --now pollux`, or without systemd `pollux daemon`.\n")
 	}
 	if r.CAKey != "" {
-		fmt.Fprintf(w, "\nKeep a copy of %s outside of the cluster's machines: without that key no machine can join once this one is lost.\nThen run `pollux cert confirm FILE` with the copy.\n", r.CAKey)
+		fmt.Fprintf(w, "\nStore a copy of %s outside the cluster: without this key, no member can join if this host is lost.\nThen run `pollux cert confirm FILE` with the copy.\n", r.CAKey)
 	}
 	switch {
 	case r.Console == "":
 	case r.User != "":
-		fmt.Fprintf(w, "\nThe console is at %s, where %s can log in.\n", r.Console, r.User)
+		fmt.Fprintf(w, "\nThe web console is at %s. Log in as %s.\n", r.Console, r.User)
 	case r.Founded:
-		fmt.Fprintf(w, "\nThe console is at %s. Its first user: `pollux user add admin --role administrator --password`.\n", r.Console)
+		fmt.Fprintf(w, "\nThe web console is at %s. Create its first user: `pollux user add admin --role administrator --password`.\n", r.Console)
 	default:
-		fmt.Fprintf(w, "\nThe console is at %s, as on each machine.\n", r.Console)
+		fmt.Fprintf(w, "\nThe web console is at %s, and on every other member.\n", r.Console)
 	}
 	others := slices.Sorted(maps.Keys(r.Tokens))
 	for _, name := range others {
@@ -173,11 +173,11 @@ func (s *settingUp) next(w io.Writer, r *setupResult) {
 		if slices.Contains(s.admit, name+"="+string(pki.RoleWitness)) {
 			command += " --witness"
 		}
-		fmt.Fprintf(w, "\nNext, on the machine %s, within %s: run `%s`, and give it this token when it asks:\n\n%s\n", name, hours(s.valid), command, r.Tokens[name])
+		fmt.Fprintf(w, "\nNext, on %s, within %s: run `%s` and enter this token at the prompt:\n\n%s\n", name, hours(s.valid), command, r.Tokens[name])
 	}
 	if len(others) > 0 {
-		fmt.Fprintf(w, "\nNext: set up %s as is said above. `pollux status` shows who has joined.\n", strings.Join(others, " and "))
+		fmt.Fprintf(w, "\nNext: set up %s as described above. `pollux status` shows which members have joined.\n", strings.Join(others, " and "))
 	} else {
-		fmt.Fprintf(w, "\nNext: once `pollux status` shows all machines, create a guest on a host: `pollux help guest create`.\n")
+		fmt.Fprintf(w, "\nNext: once `pollux status` shows all members, create a guest on a host: `pollux help guest create`.\n")
 	}
 }

@@ -27,9 +27,9 @@ type shownGuest struct {
 func (p *program) guestShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Tell whether a guest would survive the loss of its host, and what to do",
-		Long: `Tell whether a takeover of the guest would succeed now, all that is against it, and the alarms of the guest and its hosts. What the
-guest's processes measure is in "pollux guest status".`,
+		Short: "Show a guest's failover readiness and alarms",
+		Long: `Shows whether a failover would succeed now, what prevents it and how to fix that, and the alarms of the guest and its
+hosts. For process statistics, use "pollux guest status".`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
@@ -64,13 +64,13 @@ func showGuest(w io.Writer, s *shownGuest) {
 	fmt.Fprintln(w, strings.TrimSpace(line))
 	showLabels(w, g.Tags, s.note)
 	showDiskJobs(w, g.DiskJobs)
-	reasons(w, "against a takeover now", s.Readiness.Reasons)
-	reasons(w, "to be mended all the same", s.Readiness.Cautions)
+	reasons(w, "preventing failover", s.Readiness.Reasons)
+	reasons(w, "other problems", s.Readiness.Cautions)
 	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
-		fmt.Fprintln(w, "waits for hot plug:", plain.Text(strings.Join(plugs, ", ")))
+		fmt.Fprintln(w, "pending hot plug:", plain.Text(strings.Join(plugs, ", ")))
 	}
 	if waits := g.Assignment.Plugged().Waits(bytesText); len(waits) > 0 {
-		fmt.Fprintln(w, "waits until it is stopped and started:", plain.Text(strings.Join(waits, ", ")))
+		fmt.Fprintln(w, "pending until the next stop and start:", plain.Text(strings.Join(waits, ", ")))
 	}
 	fmt.Fprintln(w)
 	rows := [][]string{{"HOST", "ROLE", "PROCESS"}}
@@ -78,13 +78,13 @@ func showGuest(w io.Writer, s *shownGuest) {
 		role := "-"
 		switch {
 		case host == g.Primary && health.IsDown(g.State):
-			role = "ran it last"
+			role = "last primary"
 		case host == g.Primary:
-			role = "runs it"
+			role = "primary"
 		case host == g.Replica:
-			role = "holds its replica"
+			role = "replica"
 		case host == g.CurrentDisk, host == g.Assignment.SecondDisk():
-			role = "has its newest disks"
+			role = "newest disk copy"
 		}
 		process := "none"
 		if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host }); i >= 0 {
@@ -111,9 +111,9 @@ type shownHost struct {
 func (p *program) hostShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Tell whether a host may be switched off, and what its loss would do",
-		Long: `Tell whether a host may be switched off now and which guests would move, what its sudden loss would do, its alarms, and what runs there.
-It knows the witness, too.`,
+		Short: "Show a host's status and whether it can be powered off",
+		Long: `Shows the host's guests and alarms, which guests would move if it were shut down now, and the impact of a sudden
+failure. NAME can also be the witness.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeMembers,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
@@ -144,7 +144,7 @@ func hostOf(name string, st *console.ClusterStatus, r *console.Readiness, all []
 		for _, m := range st.Members {
 			there = append(there, m.Name)
 		}
-		return nil, fmt.Errorf("there is no machine %q in this cluster: it has %s", name, strings.Join(there, ", "))
+		return nil, fmt.Errorf("member %q not found; the cluster has %s", name, strings.Join(there, ", "))
 	}
 	s := &shownHost{Member: st.Members[i], Runs: []string{}, Holds: []string{}, Alarms: slices.DeleteFunc(slices.Clone(all), func(a console.Alarm) bool { return a.Host != name })}
 	for _, g := range st.Guests {
@@ -176,7 +176,7 @@ func showHost(w io.Writer, s *shownHost) {
 	if s.Readiness.Sentence != "" {
 		fmt.Fprintln(w, s.Readiness.Sentence)
 	}
-	reasons(w, "against switching it off now", s.Readiness.Reasons)
+	reasons(w, "preventing power-off", s.Readiness.Reasons)
 	fmt.Fprintln(w, s.Loss.Sentence)
 	if m.MaintenanceWindow != nil {
 		fmt.Fprintf(w, "The %s.\n", describeWindow(m.Name, m.MaintenanceWindow))
@@ -184,9 +184,9 @@ func showHost(w io.Writer, s *shownHost) {
 	if m.Maintenance != nil {
 		fmt.Fprintf(w, "It is %s.\n", describeMaintenance(m.Maintenance))
 	}
-	fmt.Fprintf(w, "\nruns: %s\nholds the replicas of: %s\n", dash(strings.Join(s.Runs, ", ")), dash(strings.Join(s.Holds, ", ")))
+	fmt.Fprintf(w, "\nruns: %s\nreplicas: %s\n", dash(strings.Join(s.Runs, ", ")), dash(strings.Join(s.Holds, ", ")))
 	if len(s.Down) > 0 {
-		fmt.Fprintf(w, "ran there last, and are down: %s\n", strings.Join(s.Down, ", "))
+		fmt.Fprintf(w, "down, last ran here: %s\n", strings.Join(s.Down, ", "))
 	}
 	if len(m.FileSystems) > 0 {
 		rows := [][]string{{"FILE SYSTEM", "FREE"}}

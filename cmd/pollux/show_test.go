@@ -15,7 +15,7 @@ import (
 func TestHostShow(t *testing.T) {
 	s := hospital(3, 0)
 	r := &console.Readiness{
-		Hosts:  []readiness.Host{{Name: "a", Sentence: "a has to stay on.", Reasons: []console.Reason{{Text: "guest g0 runs there and can't move", Remedy: "wait"}}}},
+		Hosts:  []readiness.Host{{Name: "a", Sentence: "a must stay on.", Reasons: []console.Reason{{Text: "guest g0 runs there and can't move", Remedy: "wait"}}}},
 		Losses: []readiness.Loss{{Member: "a", Sentence: "2 guests would not survive the loss of a."}},
 	}
 	all := []console.Alarm{alarms.New(alarms.Alarm{Code: alarms.ClockDiffers, Host: "a", Text: "a's clock"}), alarms.New(alarms.Alarm{Code: alarms.ClockDiffers, Host: "b", Text: "b's clock"})}
@@ -27,7 +27,7 @@ func TestHostShow(t *testing.T) {
 	if err := writePage(&out, h, func(w io.Writer) { showHost(w, h) }); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"a has to stay on.", "guest g0 runs there and can't move", "to do: wait", "2 guests would not survive", "runs: g0, g1", "a's clock"} {
+	for _, want := range []string{"a must stay on.", "guest g0 runs there and can't move", "to do: wait", "2 guests would not survive", "runs: g0, g1", "a's clock"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing:\n%s", want, out.String())
 		}
@@ -52,12 +52,12 @@ func TestShowAfterALoss(t *testing.T) {
 	var host, guest strings.Builder
 	showHost(&host, h)
 	showGuest(&guest, &shownGuest{Guest: g})
-	for text, want := range map[string]string{host.String(): "\nruns: -\n", guest.String(): "ran it last"} {
+	for text, want := range map[string]string{host.String(): "\nruns: -\n", guest.String(): "last primary"} {
 		if !strings.Contains(text, want) || strings.Contains(text, "runs it") {
 			t.Errorf("%q is missing:\n%s", want, text)
 		}
 	}
-	if !strings.Contains(host.String(), "ran there last, and are down: "+g.Name) {
+	if !strings.Contains(host.String(), "down, last ran here: "+g.Name) {
 		t.Errorf("it does not say who is down:\n%s", &host)
 	}
 }

@@ -18,18 +18,18 @@ import (
 )
 
 func (p *program) siteCommand() *cobra.Command {
-	return commandGroup("site", "Keep copies of guests at another cluster, and take them over there", `Keep copies of guests at another cluster. That one accepts them and gives a token, and this one sends the backups of its plans.
-If this site is lost, the other one takes its guests over.`,
+	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token, and the sending site transfers
+the backups created by its backup plans. If the sending site is lost, its guests can fail over to the receiving site.`,
 		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteTakeoverCommand(),
-		p.siteOrderCommand("revoke NAME", "End the token of a site; its copies stay, and can be taken over", "deposits no more copies", (*console.Client).RevokeSite),
-		p.siteOrderCommand("remove NAME", "Stop sending to a site, or taking from it; no file is deleted", "is forgotten; its files stay", (*console.Client).RemoveSite))
+		p.siteOrderCommand("revoke NAME", "Revoke a site's token; its copies remain usable for failover", "can no longer send copies", (*console.Client).RevokeSite),
+		p.siteOrderCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
 
 // optionSeconds reads the value of an option that is a time.
 func optionSeconds(option, text string) (int64, error) {
 	d, err := parseTime(text, uint64(site.MaxTime/(24*time.Hour)))
 	if err != nil || d < time.Second {
-		return 0, usagef("--%s %s: give a time like 14d or 36h, up to ten years", option, text)
+		return 0, usagef("--%s %s: expected a duration such as 14d or 36h, up to ten years", option, text)
 	}
 	return int64(d / time.Second), nil
 }
@@ -38,7 +38,7 @@ func optionSeconds(option, text string) (int64, error) {
 func optionBytes(option, text string) (int64, error) {
 	n, err := parseBytes(text)
 	if err != nil || n >= 1<<62 {
-		return 0, usagef("--%s %s: give a size like 500K, 20M or 2T", option, text)
+		return 0, usagef("--%s %s: expected a size such as 500K, 20M or 2T", option, text)
 	}
 	return int64(n), nil
 }
@@ -56,22 +56,22 @@ func (p *program) setSite(cmd *cobra.Command, r console.SetSiteRequest, maxAge s
 }
 
 func maxAgeFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("max-age", fmt.Sprintf("%.0fh", site.DefaultMaxAge.Hours()), "there is an alarm if the newest whole copy of a guest is older")
+	return cmd.Flags().String("max-age", fmt.Sprintf("%.0fh", site.DefaultMaxAge.Hours()), "raise an alarm if a guest's newest complete site copy is older than this (RPO)")
 }
 
 func (p *program) siteAcceptCommand() *cobra.Command {
 	var from console.SiteFrom
 	var dir, quota, keep, file string
 	cmd := &cobra.Command{
-		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Have this host take the copies of another site",
-		Long: `Have this host take the copies of another site at its api_address. The token allows nothing but to deposit them, and is told this once.
-The same command again changes the settings and replaces the token.`,
+		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Accept site copies from another site on this host",
+		Long: `This host receives the copies at its api_address. The token permits only uploading copies and cannot be retrieved later.
+Running the command again updates the settings and replaces the token.`,
 		Args: cobra.ExactArgs(1),
 	}
 	maxAge := maxAgeFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if dir == "" || quota == "" || file == "" {
-			return usagef("give --directory, --quota and --token-file")
+			return usagef("--directory, --quota and --token-file are required")
 		}
 		if from.Directory = filepath.Clean(dir); from.ReuseBackups != "" {
 			from.ReuseBackups = filepath.Clean(from.ReuseBackups)
@@ -91,22 +91,22 @@ The same command again changes the settings and replaces the token.`,
 			return errors.Join(err, to.discard())
 		}
 		if isDryRun(cmd) {
-			return p.wouldDo(cmd, &set.SiteSettings, to.discard(), "take the copies of site "+args[0]+", and write its token to "+file)
+			return p.wouldDo(cmd, &set.SiteSettings, to.discard(), "accept copies from site "+args[0]+" and write its token to "+file)
 		}
 		if err := to.keep(set.Token, cmd.OutOrStdout()); err != nil {
 			return err
 		}
 		return p.write(cmd.OutOrStdout(), &set.SiteSettings, func(w io.Writer) {
-			fmt.Fprintf(w, "this host takes the copies of %s. Bring %s there in private, for `pollux site send`\n", plain.Text(args[0]), plain.Text(file))
+			fmt.Fprintf(w, "this host accepts copies from %s. Transfer %s there securely for `pollux site send`\n", plain.Text(args[0]), plain.Text(file))
 		})
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "directory", "", "where this host keeps the copies; it has to exist")
-	f.StringVar(&quota, "quota", "", "how much room they may take, like 2T")
-	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "how far back the copies reach at least")
-	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "to fail back: what this host has in the disks of deleted guests of the same names is not sent")
-	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "to fail back: what the guests' newest backups in this directory have is not sent")
-	f.StringVar(&file, "token-file", "", "a new file for the token")
+	f.StringVar(&dir, "directory", "", "existing directory for the site copies")
+	f.StringVar(&quota, "quota", "", "disk space limit for the site copies, e.g. 2T")
+	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "minimum retention of the site copies")
+	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "for failback: reuse data from the disks of deleted guests with the same names on this host")
+	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "for failback: reuse data from the guests' newest backups in this directory")
+	f.StringVar(&file, "token-file", "", "write the token to this new file")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -114,9 +114,9 @@ func (p *program) siteSendCommand() *cobra.Command {
 	var to console.SiteTo
 	var rate, file string
 	cmd := &cobra.Command{
-		Use: "send NAME --address ADDRESS --token-file FILE", Short: "Send the backups of plans on to another site",
-		Long: `Send each backup that a plan makes on to another site, which has given the token with "pollux site accept". A transfer that breaks off
-goes on where it was. The same command again changes the settings, and needs no token.`,
+		Use: "send NAME --address ADDRESS --token-file FILE", Short: "Send scheduled backups to another site",
+		Long: `Sends every backup created by a backup plan to the site that issued the token with "pollux site accept". Interrupted
+transfers resume. To update the settings, run the command again; no token is needed.`,
 		Args: cobra.ExactArgs(1),
 	}
 	maxAge := maxAgeFlag(cmd)
@@ -134,17 +134,17 @@ goes on where it was. The same command again changes the settings, and needs no 
 		}
 		set, err := p.setSite(cmd, r, *maxAge)
 		if err != nil || isDryRun(cmd) {
-			return p.wouldDo(cmd, set, err, "send the backups of plans to site "+args[0])
+			return p.wouldDo(cmd, set, err, "send scheduled backups to site "+args[0])
 		}
 		return p.write(cmd.OutOrStdout(), set, func(w io.Writer) {
-			fmt.Fprintf(w, "%s takes copies, and gets the backups of plans from now on: `pollux site list` shows them\n", plain.Text(args[0]))
+			fmt.Fprintf(w, "scheduled backups are now sent to %s: see `pollux site list`\n", plain.Text(args[0]))
 		})
 	}
 	f := cmd.Flags()
-	f.StringVar(&to.Address, "address", "", "the api_address of the host that takes the copies, as this site reaches it")
-	f.StringVar(&file, "token-file", "", "the file with the other site's token")
-	f.StringVar(&rate, "rate", "", "at most so many bytes in a second, like 2M (default: no limit)")
-	f.StringSliceVar(&to.Guests, "guest", nil, "only these guests (default: all that have a plan for backups)")
+	f.StringVar(&to.Address, "address", "", "api_address of the receiving host, as reachable from this site")
+	f.StringVar(&file, "token-file", "", "file with the token from the receiving site")
+	f.StringVar(&rate, "rate", "", "bandwidth limit in bytes per second, e.g. 2M (default: unlimited)")
+	f.StringSliceVar(&to.Guests, "guest", nil, "send only these guests (default: all with a backup plan)")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -163,7 +163,7 @@ func (p *program) siteOrderCommand(use, short, done string, give func(*console.C
 
 func (p *program) siteListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
-		Use: "list", Short: "Show how old the newest whole copy of each guest is", Args: cobra.NoArgs,
+		Use: "list", Short: "List sites and the age of each guest's newest site copy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Sites(cmd.Context())
 			return p.respond(cmd, &all, err, func(w io.Writer) { table(w, siteRows(all, time.Now())) })
@@ -199,15 +199,18 @@ func (p *program) siteTakeoverCommand() *cobra.Command {
 	var before string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "takeover NAME --bridge THERE=HERE", Short: "Restore and start the guests of a site that is off",
-		Long: `Restore the guests of another site from their newest copies, and start them in their order. Give it on the host with the copies.
-It first shows since when each guest's data are lost, and asks for your word that the site is off. From then on its copies are refused.
-Guests that are here already stay as they are, so the same command again does what is left.`,
+		Use: "takeover NAME --bridge THERE=HERE", Short: "Fail over the guests of a lost site",
+		Long: `A site failover restores another site's guests from their newest site copies and starts them in start order. Run it on
+the host that stores the copies.
+
+The command first shows each guest's data loss and prompts you to confirm that the site is powered off. Further copies
+from that site are then rejected. Guests that already exist here are skipped, so you can run the command again to finish
+the rest.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if before != "" {
 				if r.Before, err = time.Parse(time.RFC3339, before); err != nil {
-					return usagef("--before %s: give a time like 2026-12-24T18:00:00+01:00", before)
+					return usagef("--before %s: expected a time such as 2026-12-24T18:00:00+01:00", before)
 				}
 			}
 			c, name, ask := p.client(), args[0], r
@@ -228,7 +231,7 @@ Guests that are here already stay as they are, so the same command again does wh
 				}
 			}
 			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host refuses, and says why
-				if r.Confirm, err = confirm(cmd, yes, "site", name, "what the guests have written since these times is lost, and "+name+" has to be off and stay off"); err != nil {
+				if r.Confirm, err = confirm(cmd, yes, "site", name, "data written after these times is lost, and "+name+" must be powered off and stay off"); err != nil {
 					return err
 				}
 			}
@@ -241,16 +244,16 @@ Guests that are here already stay as they are, so the same command again does wh
 			plan.Warnings = nil
 			err = p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showTakeover(w, plan) })
 			if err == nil && slices.ContainsFunc(plan.Guests, func(g site.Taken) bool { return g.Error != "" && !g.Deleted }) {
-				err = errors.New("not all guests were taken over by this order")
+				err = errors.New("this command did not fail over all guests")
 			}
 			return err
 		},
 	}
 	f := cmd.Flags()
-	f.StringToStringVar(&r.Bridges, "bridge", nil, "which bridge here stands for one of the guests', like lan=br0; each needs one")
-	f.StringSliceVar(&r.Guests, "guest", nil, "only these guests (default: all that the site has not deleted)")
-	f.StringVar(&before, "before", "", "leave out copies that have arrived since this time, like 2026-12-24T18:00:00+01:00")
-	f.BoolVar(&yes, "yes", false, "confirm that the site is off")
+	f.StringToStringVar(&r.Bridges, "bridge", nil, "map a guest bridge to a local bridge, e.g. lan=br0; required for each bridge")
+	f.StringSliceVar(&r.Guests, "guest", nil, "fail over only these guests (default: all that the site has not deleted)")
+	f.StringVar(&before, "before", "", "ignore copies received since this time, e.g. 2026-12-24T18:00:00+01:00")
+	f.BoolVar(&yes, "yes", false, "confirm that the site is powered off")
 	wait.flags(cmd, &r.DryRun)
 	return p.withOutput(cmd)
 }
@@ -276,7 +279,7 @@ func awaitTakeover(ctx context.Context, c *console.Client, name string, limit ti
 		all, err := c.Sites(ctx)
 		i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == name })
 		if i < 0 || all[i].Takeover == nil {
-			return nil, errors.Join(errors.New("the host tells no more of the takeover. If its daemon has ended, give the order again"), err)
+			return nil, errors.Join(errors.New("the host no longer reports the site failover. If its daemon exited, run the command again"), err)
 		}
 		if !slices.ContainsFunc(all[i].Takeover, site.Taken.Waits) {
 			return all[i].Takeover, nil
@@ -286,5 +289,5 @@ func awaitTakeover(ctx context.Context, c *console.Client, name string, limit ti
 		case <-time.After(backupEvery):
 		}
 	}
-	return nil, &exitError{exitTimeout, errors.New("the takeover is not done yet, and goes on: `pollux site list` shows it")}
+	return nil, &exitError{exitTimeout, errors.New("the site failover is still running: see `pollux site list`")}
 }

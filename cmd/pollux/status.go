@@ -31,31 +31,34 @@ func (p *program) statusCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Tell how the cluster and its guests are",
-		Long: `Tell how the cluster and its guests are, as the daemon on this machine sees it.
+		Short: "Show the health of the cluster and its guests",
+		Long: `Shows failover readiness, quorum, members, guests and alarms, as seen by this member. Guest filters affect only the
+guest list. The JSON output has a revision that changes with everything except counters and measurements; polling
+scripts can pass it to --unless, which uses a status up to a second old.
 
-Options that choose guests leave the first lines, the machines and the alarms as they are. With -o json the status has a revision,
-which changes with all but its counters: a script gives it to --unless.
+With --check, the exit code is the first of these that applies:
 
-With --check the exit code tells too, for monitoring: 4 without a majority, 5 if a guest that should
-run is down or isn't protected, 14 if a member has too little room, a slow disk, a wrong clock or another version.
+   4  no quorum, or this machine is no longer a valid member
+   5  a guest that should run is down, or a single member failure would stop it
+  14  a member has low disk space, a slow disk, high CPU or memory use, an unwritable event log, a wrong clock or a
+      different version
 
-With --nagios it is a plugin for Nagios, Icinga, Checkmk and their like: 0 if there is no alarm, 1 if all of them can wait, 2 if one
-needs somebody now, 3 if the daemon can't tell.`,
+With --nagios it acts as a plugin for Nagios, Icinga or Checkmk. The exit code is 0 for no alarms, 1 if all alarms can
+wait, 2 if one needs immediate action, and 3 if the state is unknown.`,
 		Args: func(cmd *cobra.Command, args []string) error { return answered(cmd, cobra.NoArgs(cmd, args)) },
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			return answered(cmd, cmd.Root().PersistentPreRunE(cmd, args))
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < 50*time.Millisecond {
-				return answered(cmd, usagef("--interval %v: at least 50ms", interval))
+				return answered(cmd, usagef("--interval %v: must be at least 50ms", interval))
 			}
 			if err := choice.check(cmd, watch, check || nagios); err != nil {
 				return answered(cmd, err)
 			}
 			if nagios {
 				if watch || p.output != formatTable {
-					return p.unknown(cmd, errors.New("--nagios has a form of its own, and goes with neither --watch nor --output"))
+					return p.unknown(cmd, errors.New("--nagios cannot be combined with --watch or --output"))
 				}
 				return p.nagios(cmd)
 			}
@@ -77,10 +80,10 @@ needs somebody now, 3 if the daemon can't tell.`,
 	}
 	cmd.SetFlagErrorFunc(answered)
 	choice.flags(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again and again, as a page that fits the terminal")
-	cmd.Flags().DurationVar(&interval, "interval", time.Second, "with --watch: how often")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh until Ctrl-C; on a terminal, fits one screen with guests that need attention first")
+	cmd.Flags().DurationVar(&interval, "interval", time.Second, "with --watch: refresh interval")
 	cmd.Flags().BoolVar(&check, "check", false, "fail if something needs attention")
-	cmd.Flags().BoolVar(&nagios, "nagios", false, "answer as a monitoring plugin, with its exit codes")
+	cmd.Flags().BoolVar(&nagios, "nagios", false, "use the output format and exit codes of a monitoring plugin")
 	return p.withOutput(cmd)
 }
 
@@ -95,10 +98,10 @@ func checkStatus(s *console.ClusterStatus) error {
 		return console.Errorf(console.CodeNoQuorum, "%s", s.Apart)
 	}
 	if s.Quorum.Voters == 0 && s.Quorum.Needed > 0 {
-		return console.Errorf(console.CodeNoQuorum, "%s is entering the cluster, and has not heard from the other members yet", s.Host)
+		return console.Errorf(console.CodeNoQuorum, "%s is joining the cluster and has no contact with the other members yet", s.Host)
 	}
 	if !s.Quorum.Healthy {
-		return console.Errorf(console.CodeNoQuorum, "no majority: %d of %d voters answer", s.Quorum.Reachable, s.Quorum.Voters)
+		return console.Errorf(console.CodeNoQuorum, "no quorum: %d of %d voters are reachable", s.Quorum.Reachable, s.Quorum.Voters)
 	}
 	risk := atRisk(s)
 	for _, g := range s.Guests {
@@ -133,14 +136,14 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	}
 	health := "healthy"
 	if !s.Quorum.Healthy {
-		health = "NO MAJORITY"
+		health = "NO QUORUM"
 	}
 	if s.Apart != "" {
-		fmt.Fprintf(w, "cluster %s: %s TAKES NO PART IN IT\nALARM: %s\n", s.Cluster, s.Host, s.Apart)
+		fmt.Fprintf(w, "cluster %s: %s IS NOT PARTICIPATING\nALARM: %s\n", s.Cluster, s.Host, s.Apart)
 		return
 	}
 	if s.Quorum.Voters == 0 && s.Quorum.Needed > 0 {
-		fmt.Fprintf(w, "cluster %s: %s is entering it, and has not heard from the other members yet\n", s.Cluster, s.Host)
+		fmt.Fprintf(w, "cluster %s: %s is joining and has no contact with the other members yet\n", s.Cluster, s.Host)
 		return
 	}
 	if s.Sentence != "" { // until level 2: a daemon may have none
@@ -153,7 +156,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	}
 	if len(s.Behind) > 0 {
 		are := map[bool]string{true: "is", false: "are"}[len(s.Behind) == 1]
-		fmt.Fprintf(w, "level %d until %s %s upgraded\n", s.Level, strings.Join(s.Behind, ", "), are)
+		fmt.Fprintf(w, "cluster level %d until %s %s upgraded\n", s.Level, strings.Join(s.Behind, ", "), are)
 	}
 	fmt.Fprintln(w)
 	memberTable(w, s.Members)
@@ -162,7 +165,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	describePage(w, s)
 	for _, g := range s.Guests {
 		if hosts := outdated(&g); len(hosts) > 0 {
-			fmt.Fprintf(w, "guest %s still runs the program from before the upgrade on %s\n", g.Name, strings.Join(hosts, " and "))
+			fmt.Fprintf(w, "guest %s still runs the previous version on %s\n", g.Name, strings.Join(hosts, " and "))
 		}
 		if g.Move != nil {
 			fmt.Fprintf(w, "guest %s: %s\n", g.Name, plain.Text(g.Move.Text()))
@@ -177,7 +180,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 		}
 		for _, f := range m.FileSystems {
 			if f.PromisedBytes > f.FreeBytes {
-				fmt.Fprintf(w, "disks of guests on %s may still grow by %s, and %s has %s left\n", m.Name, bytesText(f.PromisedBytes), f.Path, bytesText(f.FreeBytes))
+				fmt.Fprintf(w, "guest disks on %s can still grow by %s, and %s has %s free\n", m.Name, bytesText(f.PromisedBytes), f.Path, bytesText(f.FreeBytes))
 			}
 		}
 	}
@@ -238,15 +241,15 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	for _, remedy := range toDo(g) {
 		fmt.Fprintln(w, "  to do:", remedy)
 	}
-	fmt.Fprintf(w, "  wanted: %s; current disk: %s; hosts: %s\n", g.Desired, dash(g.CurrentDisk), strings.Join(g.Spec.Hosts, ", "))
+	fmt.Fprintf(w, "  desired state: %s; current disk: %s; hosts: %s\n", g.Desired, dash(g.CurrentDisk), strings.Join(g.Spec.Hosts, ", "))
 	if g.Pool != nil {
-		fmt.Fprintf(w, "  of the pool: %s\n", g.Pool)
+		fmt.Fprintf(w, "  in the pool: %s\n", g.Pool)
 	}
 	if g.Move != nil {
 		fmt.Fprintln(w, " ", plain.Text(g.Move.Text()))
 	}
 	for _, c := range g.OldCopies {
-		fmt.Fprintf(w, "  old copy, which can be deleted: %s on %s\n", c.Path, c.Host)
+		fmt.Fprintf(w, "  old disk copy, safe to delete: %s on %s\n", c.Path, c.Host)
 	}
 	from := "kernel " + g.Spec.Kernel
 	if g.Spec.Firmware != "" {
@@ -255,7 +258,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 			from += " with " + t.Words()
 		}
 	}
-	fmt.Fprintf(w, "  %d CPUs, %s memory, %d disks, %d network cards, %s\n",
+	fmt.Fprintf(w, "  %d vCPUs, %s memory, %d disks, %d NICs, %s\n",
 		g.Spec.CPUs, bytesText(g.Spec.MemoryBytes), len(g.Spec.Disks), len(g.Spec.Nets), from)
 	if c := g.CPU; c != nil {
 		fmt.Fprintln(w, " ", describeCPU(c))
@@ -268,18 +271,18 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	for _, p := range g.Processes {
 		fmt.Fprintf(w, "\nprocess %d on %s (%s)", p.PID, p.Host, p.Incarnation)
 		if p.Outdated {
-			fmt.Fprint(w, ", from before the upgrade")
+			fmt.Fprint(w, ", previous version")
 		}
 		s := p.Status
 		if s == nil {
-			fmt.Fprintln(w, ": has not said anything yet")
+			fmt.Fprintln(w, ": no status reported yet")
 			continue
 		}
 		fmt.Fprintf(w, ": %s, %s, term %d\n", s.Role, s.Mode, s.Term)
 		if s.Detail != "" {
 			fmt.Fprintln(w, " ", s.Detail)
 		}
-		fmt.Fprintf(w, "  epochs: %d captured, %d acknowledged, %d durable; %d in all\n", s.EpochCaptured, s.EpochAcked, s.EpochDurable, s.Epochs)
+		fmt.Fprintf(w, "  epochs: %d captured, %d acknowledged, %d durable; %d total\n", s.EpochCaptured, s.EpochAcked, s.EpochDurable, s.Epochs)
 		fmt.Fprintf(w, "  dirtied %s, on the wire %s, frames released %d, held %d\n",
 			bytesText(s.DirtyBytes), bytesText(s.WireBytes), s.FramesReleased, s.FramesHeld)
 		if misses := s.Sent.CacheMisses; misses > 0 {
@@ -292,7 +295,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 			fmt.Fprintf(w, "  confinement: %s\n", s.Confinement)
 		}
 		for _, d := range s.SuspectDisks {
-			fmt.Fprintf(w, "  disk %d is suspect: %d reads failed, %d came from the replica; the last: %s\n", d.Disk, d.Errors, d.Healed, d.Reason)
+			fmt.Fprintf(w, "  disk %d is suspect: %d reads failed, %d served by the replica; last error: %s\n", d.Disk, d.Errors, d.Healed, d.Reason)
 		}
 		if s.Balloon != nil {
 			fmt.Fprintln(w, " ", describeBalloon(s.Balloon))
@@ -301,7 +304,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 			fmt.Fprintf(w, "  synchronized %s of %s\n", bytesText(s.SyncDone), bytesText(s.SyncTotal))
 		}
 		if s.Filled != "" {
-			fmt.Fprintf(w, "  the replica's disks were filled %s\n", s.Filled)
+			fmt.Fprintf(w, "  the replica's disks were synchronized %s\n", s.Filled)
 		}
 		rows := [][]string{{"  PHASE", "P50 µs", "P90 µs", "P99 µs", "MAX µs", "SAMPLES"}}
 		names := make([]string, 0, len(s.TimingsUs))
@@ -332,10 +335,10 @@ func toDo(g *console.Guest) (all []string) {
 func describeLink(l *link.Link) string {
 	s := fmt.Sprintf("link to %s: %s", l.Address, l.State)
 	if l.Used {
-		s += ", used"
+		s += ", in use"
 	}
 	if l.RTTUs > 0 {
-		s += fmt.Sprintf(", answers in %.0f µs", l.RTTUs)
+		s += fmt.Sprintf(", round trip %.0f µs", l.RTTUs)
 	}
 	if l.Detail != "" {
 		s += " (" + l.Detail + ")"

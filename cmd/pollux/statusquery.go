@@ -19,21 +19,21 @@ type statusChoice struct {
 
 func (c *statusChoice) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringSliceVar(&c.Guests, "guest", nil, "only guests of these names; * and ? stand for any characters and for one")
-	f.StringSliceVar(&c.Hosts, "host", nil, "only guests that run on one of these hosts, or have their replica there")
-	f.StringSliceVar(&c.States, "state", nil, "only guests in one of these states")
-	f.StringSliceVar(&c.Tags, "tag", nil, "only guests with all of these tags")
-	f.BoolVar(&c.AtRisk, "at-risk", false, "only guests that are down, or that the loss of some machine would stop")
-	f.IntVar(&c.Limit, "limit", 0, "so many guests at most")
-	f.StringVar(&c.After, "after", "", "begin behind the guest of this name: the next page")
-	f.StringVar(&c.unless, "unless", "", "say only that there is nothing new, if the status still has this revision")
+	f.StringSliceVar(&c.Guests, "guest", nil, "filter guests by name; * and ? are wildcards")
+	f.StringSliceVar(&c.Hosts, "host", nil, "filter guests by the host (node) of their primary or replica, or of their current disk copy if not running")
+	f.StringSliceVar(&c.States, "state", nil, "filter guests by state")
+	f.StringSliceVar(&c.Tags, "tag", nil, "show only guests with all of these tags")
+	f.BoolVar(&c.AtRisk, "at-risk", false, "show only guests that are down or that a single member failure would stop")
+	f.IntVar(&c.Limit, "limit", 0, "maximum number of guests to show")
+	f.StringVar(&c.After, "after", "", "start after this guest name, for paging")
+	f.StringVar(&c.unless, "unless", "", "print only \"No changes.\" if the status still has this revision")
 }
 
 // check refuses what can't be meant. whole says that a verdict on the whole cluster is wanted.
 func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
 	for _, name := range []string{"guest", "host", "state", "tag"} {
 		if given, _ := cmd.Flags().GetStringSlice(name); len(given) == 0 && cmd.Flags().Changed(name) {
-			return usagef("--%s is empty: give it a value, or leave it out for all guests", name)
+			return usagef("--%s is empty: specify a value, or omit it to show all guests", name)
 		}
 	}
 	if _, err := console.ParseStatusQuery(c.Values()); err != nil {
@@ -41,9 +41,9 @@ func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
 	}
 	switch {
 	case whole && (len(c.Values()) > 0 || c.unless != ""):
-		return usagef("--check and --nagios judge the whole cluster as it is now: leave out --unless and the options that choose guests")
+		return usagef("--check and --nagios evaluate the whole cluster: omit --unless and guest filters")
 	case watch && c.unless != "":
-		return usagef("--watch shows the status again and again: leave out --unless")
+		return usagef("--watch cannot be combined with --unless")
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (p *program) nothingNew(w io.Writer, revision string) error {
 		Revision  string `json:"revision"`
 		Unchanged bool   `json:"unchanged"`
 	}{revision, true}
-	return p.write(w, answer, func(w io.Writer) { fmt.Fprintln(w, "Nothing new.") })
+	return p.write(w, answer, func(w io.Writer) { fmt.Fprintln(w, "No changes.") })
 }
 
 // describePage says which part of the guests is shown, if it is a part.
@@ -70,9 +70,9 @@ func describePage(w io.Writer, s *console.ClusterStatus) {
 	if page == nil {
 		return
 	}
-	fmt.Fprintf(w, "guests: %d shown, %d chosen, %d in the cluster", len(s.Guests), page.Matching, page.Total)
+	fmt.Fprintf(w, "guests: %d shown, %d matching, %d in the cluster", len(s.Guests), page.Matching, page.Total)
 	if page.Next != "" {
-		fmt.Fprintf(w, "; the next page: --after %s", plain.Shell(page.Next))
+		fmt.Fprintf(w, "; next page: --after %s", plain.Shell(page.Next))
 	}
 	fmt.Fprintln(w)
 }

@@ -18,9 +18,10 @@ func (p *program) tasksCommand() *cobra.Command {
 	var q console.TasksQuery
 	cmd := &cobra.Command{
 		Use:   "tasks",
-		Short: "Tell what is going on, and what was ordered lately",
-		Long: `List the orders of everybody, whichever member has taken them, and long work that the cluster has begun by itself: first what
-runs, with its progress, then what is planned, then the last day with each outcome. "pollux events --order ID" has an order's records.`,
+		Short: "List running, scheduled and recent tasks",
+		Long: `Lists operations requested by any user on any member, and long jobs that the cluster started automatically. Running
+tasks come first, with their progress, then scheduled tasks, then the results of the last day. "pollux events --order
+ID" shows the events of an operation.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Tasks(cmd.Context(), q) // a member may have to make the index of its log first
@@ -31,9 +32,9 @@ runs, with its progress, then what is planned, then the last day with each outco
 			return p.write(cmd.OutOrStdout(), all, func(w io.Writer) { taskTable(w, all, q.Open) })
 		},
 	}
-	cmd.Flags().BoolVar(&q.Open, "open", false, "only those that run or are planned")
-	cmd.Flags().StringVar(&q.Guest, "guest", "", "only those of this guest")
-	cmd.Flags().IntVar(&q.Limit, "limit", 50, "at most so many")
+	cmd.Flags().BoolVar(&q.Open, "open", false, "show only running and scheduled tasks")
+	cmd.Flags().StringVar(&q.Guest, "guest", "", "filter by guest")
+	cmd.Flags().IntVar(&q.Limit, "limit", 50, "maximum number of tasks to show")
 	cmd.AddCommand(p.tasksStopCommand())
 	return p.withOutput(cmd)
 }
@@ -42,10 +43,10 @@ func taskTable(w io.Writer, all *console.Tasks, open bool) {
 	switch {
 	case len(all.Tasks) > 0:
 	case open:
-		fmt.Fprintln(w, "nothing is going on")
+		fmt.Fprintln(w, "no active tasks")
 		return
 	default:
-		fmt.Fprintln(w, "nothing is going on, and nothing was ordered in the last day")
+		fmt.Fprintln(w, "no active tasks, and none in the last day")
 		return
 	}
 	rows := [][]string{{"ID", "WHEN", "BY", "STATE", "TASK"}}
@@ -61,13 +62,13 @@ func taskTable(w io.Writer, all *console.Tasks, open bool) {
 			text += ": " + t.Detail
 		}
 		if t.Unstoppable != "" {
-			text += " (can't be stopped)"
+			text += " (cannot be stopped)"
 		}
 		rows = append(rows, []string{t.ID, at, strings.TrimPrefix(t.By, "user:"), state, text})
 	}
 	table(w, rows)
 	if all.More > 0 {
-		fmt.Fprintf(w, "and %d more, which a higher --limit shows\n", all.More)
+		fmt.Fprintf(w, "and %d more: raise --limit to show them\n", all.More)
 	}
 }
 
@@ -75,9 +76,10 @@ func (p *program) tasksStopCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "stop ID",
-		Short: "Stop a task, or call a planned one off",
-		Long:  `Stop a task of "pollux tasks", and do not wait for that. --dry-run says what it would do. One that can't be stopped says why, with exit code 9.`,
-		Args:  cobra.ExactArgs(1),
+		Short: "Cancel a running or scheduled task",
+		Long: `ID is from "pollux tasks". The command does not wait for the task to stop. If the task cannot be stopped, it reports why
+and exits with code 9.`,
+		Args: cobra.ExactArgs(1),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return p.names(cmd, args, stoppable)
 		},
@@ -86,7 +88,7 @@ func (p *program) tasksStopCommand() *cobra.Command {
 			return p.respond(cmd, t, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%stask %s is being stopped: %s\n", o.would(), t.ID, t.Text)
 				if t.Stop != nil {
-					fmt.Fprintf(w, "What follows: %s.\n", t.Stop.Effect)
+					fmt.Fprintf(w, "Effect: %s.\n", t.Stop.Effect)
 				}
 			})
 		},

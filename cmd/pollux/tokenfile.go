@@ -26,10 +26,10 @@ func newTokenFile(path string) (*tokenFile, error) {
 	// O_EXCL takes no file that is there, and follows no link to one that is not.
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, usagef("--token-file %s: there is something of that name already; name a new file, or move that away first", path)
+		return nil, usagef("--token-file %s already exists: choose another file name or move the file", path)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make the file for the token: %w", err)
+		return nil, fmt.Errorf("create the token file: %w", err)
 	}
 	t := &tokenFile{f: f, path: path}
 	_, err = f.WriteString(strings.Repeat("\n", tokenRoom))
@@ -40,7 +40,7 @@ func newTokenFile(path string) (*tokenFile, error) {
 		err = durable.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s has no room for a token; nothing was ordered: %w", path, err), t.discard())
+		return nil, errors.Join(fmt.Errorf("no disk space for the token in %s; nothing was changed: %w", path, err), t.discard())
 	}
 	return t, nil
 }
@@ -55,9 +55,9 @@ func (t *tokenFile) keep(token string, rescue io.Writer) error {
 		return nil
 	}
 	if _, lost := fmt.Fprintln(rescue, token); lost != nil {
-		return fmt.Errorf("the new token is lost, have it renewed (`pollux user renew`): %w", errors.Join(err, lost))
+		return fmt.Errorf("the new token is lost; issue another with `pollux user renew`: %w", errors.Join(err, lost))
 	}
-	return fmt.Errorf("the new token stands on standard output, since it can't be written to %s: %w", t.path, err)
+	return fmt.Errorf("the new token was printed on standard output because it cannot be written to %s: %w", t.path, err)
 }
 
 // discard removes the file, where there is no token for it.

@@ -8,9 +8,9 @@ import (
 
 // trustFlags are the options about Secure Boot and the TPM.
 func trustFlags(f *pflag.FlagSet, t *pact.Trust) {
-	f.BoolVar(&t.SecureBoot, "secure-boot", false, "the firmware starts only programs that Microsoft has signed; --secure-boot=false switches that off")
-	f.BoolVar(&t.TPM, "tpm", false, "a TPM 2.0, for which each host needs the package swtpm")
-	f.BoolVar(&t.FollowFirmware, "follow-firmware", false, "a guest with a TPM takes its host's firmware at each cold start, and does not keep the one that the TPM has measured")
+	f.BoolVar(&t.SecureBoot, "secure-boot", false, "enable Secure Boot, which boots only Microsoft-signed programs; --secure-boot=false disables it")
+	f.BoolVar(&t.TPM, "tpm", false, "add a TPM 2.0; requires the swtpm package on each host")
+	f.BoolVar(&t.FollowFirmware, "follow-firmware", false, "with a TPM: use the host's current firmware at each cold boot instead of keeping the measured version")
 }
 
 // trustOver puts the options that were given over what a guest has.

@@ -60,11 +60,11 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 	for _, m := range s.Members {
 		p.Members = append(p.Members, upgradeMember{Name: m.Name, Role: m.Role, Version: release.Name(m.Version), Done: m.Version == version})
 		if m.State != "alive" {
-			p.Waits = append(p.Waits, fmt.Sprintf("%s does not answer", m.Name))
+			p.Waits = append(p.Waits, fmt.Sprintf("%s is not responding", m.Name))
 		}
 	}
 	if !s.Quorum.Healthy || s.Quorum.Tolerates == 0 && len(s.Members) > 1 {
-		p.Waits = append(p.Waits, fmt.Sprintf("%d of %d voters answer, and %d are needed: none can be spared", s.Quorum.Reachable, s.Quorum.Voters, s.Quorum.Needed))
+		p.Waits = append(p.Waits, fmt.Sprintf("%d of %d voters are reachable and quorum requires %d: none can be restarted", s.Quorum.Reachable, s.Quorum.Voters, s.Quorum.Needed))
 	}
 	slices.SortStableFunc(p.Members, func(a, b upgradeMember) int {
 		weight := func(m upgradeMember) int {
@@ -80,26 +80,26 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 	case i >= 0:
 		m := p.Members[i]
 		p.On, p.Command = m.Name, "systemctl restart pollux"
-		p.Next = fmt.Sprintf("on %s install version %s: the package restarts the daemon; without one run `systemctl restart pollux`", m.Name, version)
+		p.Next = fmt.Sprintf("on %s install version %s: the package restarts the daemon; otherwise run `systemctl restart pollux`", m.Name, version)
 	case len(p.Guests) > 1:
 		p.On, p.Command = s.Host, "pollux guest renew --all"
-		p.Next = "`pollux guest renew --all` brings the guests to the new version while they run, one after the other"
+		p.Next = "`pollux guest renew --all` upgrades the running guests one at a time"
 	case len(p.Guests) > 0:
 		p.On, p.Command = s.Host, "pollux guest renew "+plain.Shell(p.Guests[0].Name)
-		p.Next = fmt.Sprintf("`pollux guest renew %s` brings the guest to the new version while it runs", plain.Shell(p.Guests[0].Name))
+		p.Next = fmt.Sprintf("`pollux guest renew %s` upgrades the running guest", plain.Shell(p.Guests[0].Name))
 	}
 	return p
 }
 
 func (p *program) upgradeCommand() *cobra.Command {
-	return commandGroup("upgrade", "Say how an upgrade of the cluster goes on", "",
+	return commandGroup("upgrade", "Plan a rolling upgrade of the cluster", "",
 		p.withOutput(&cobra.Command{
 			Use:   "plan",
-			Short: "Say which members and guests are still on another version, what comes next, and whether to wait with it",
-			Long: `Say which members run another version than this program, in which order to upgrade them, which guests' processes are still of the
-version before, and what comes next. Run it from the new version, after each step. It changes nothing.
+			Short: "Show upgrade progress and the next step",
+			Long: `Lists the members whose version differs from this program's, the order in which to update them, the guests still running
+the previous version, and the next step. Run it from the new version after each step. Nothing is changed.
 
-The exit code is 5 while something speaks against the next step, as a guest without protection.`,
+The exit code is 5 while the next step is blocked, for example by an unprotected guest.`,
 			Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				s, err := p.status(cmd.Context())
@@ -125,39 +125,39 @@ func showUpgrade(w io.Writer, p *upgradePlan) {
 	}
 	table(w, rows)
 	for _, g := range p.Guests {
-		fmt.Fprintf(w, "guest %s still runs the version before on %s\n", g.Name, strings.Join(g.Hosts, " and "))
+		fmt.Fprintf(w, "guest %s still runs the previous version on %s\n", g.Name, strings.Join(g.Hosts, " and "))
 	}
 	if p.Next == "" {
-		fmt.Fprintf(w, "\nAll members and guests are of version %s.\n", p.Version)
+		fmt.Fprintf(w, "\nAll members and guests run version %s.\n", p.Version)
 		return
 	}
 	for _, why := range p.Waits {
 		fmt.Fprintf(w, "WAIT: %s\n", why)
 	}
-	fmt.Fprintf(w, "\n%s: %s\n", map[bool]string{true: "Next, once nothing speaks against it", false: "Next"}[len(p.Waits) > 0], p.Next)
+	fmt.Fprintf(w, "\n%s: %s\n", map[bool]string{true: "Next, once no longer blocked", false: "Next"}[len(p.Waits) > 0], p.Next)
 }
 
 func (p *program) guestRenewCommand() *cobra.Command {
 	var o order
 	var all bool
-	cmd := p.mutation("renew", "Bring a guest to the installed version while it runs", `Bring a guest's processes to the version that is installed on its hosts, while the guest runs: its replica is replaced by a
-new one, the two change roles, and then the other one is replaced. The guest is without protection while a new replica is filled, and
-returns to the host on which it ran. It may be interrupted, and given again.
+	cmd := p.mutation("renew", "Upgrade a running guest to the installed Pollux version", `Replaces the replica process, switches over, replaces the other process, and returns the guest to its original host. The
+guest keeps running but is unprotected while each new replica is synchronized. You can interrupt the command and run it
+again.
 
---all does that for every guest that needs it. A guest's turn comes when the one before is protected again.`, &o, true,
+With --all, each guest is renewed once the previous one is protected again.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			return p.renewGuest(ctx, cmd.ErrOrStderr(), name, o)
 		})
-	cmd.Flags().BoolVar(&all, "all", false, "all guests that need it, one after the other")
+	cmd.Flags().BoolVar(&all, "all", false, "renew all outdated guests, one at a time")
 	named, one := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case !all:
 			return named(cmd, args)
 		case len(args) > 0:
-			return usagef("name a guest or say --all, not both")
+			return usagef("specify either a guest or --all")
 		case o.noWait:
-			return usagef("--all waits for each guest before it takes the next one: leave out --no-wait")
+			return usagef("--all waits for each guest in turn: omit --no-wait")
 		}
 		return nil
 	}
@@ -193,7 +193,7 @@ func (p *program) renewAll(cmd *cobra.Command, o order) error {
 			fmt.Fprintln(w, describeGuest(&renewed[i]))
 		}
 		if len(renewed) == 0 && left == nil {
-			fmt.Fprintln(w, "no guest runs the program from before an upgrade")
+			fmt.Fprintln(w, "no guest runs a previous version")
 		}
 	})
 	return cmp.Or(left, err)
@@ -218,12 +218,12 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 			err = console.Errorf(console.CodeUnprotected, "it is %s", now.State)
 		}
 		if err != nil {
-			return renewed, fmt.Errorf("renew guest %s: %w. The guests after it are left as they are: give the order again once it is protected", g.Name, err)
+			return renewed, fmt.Errorf("renew guest %s: %w. The remaining guests were not changed: run the command again once it is protected", g.Name, err)
 		}
 		renewed = append(renewed, *now)
 	}
 	if len(passed) > 0 {
-		return renewed, console.Errorf(console.CodeUnprotected, "not renewed, for lack of a replica: %s. Give the order again once they are protected, or stop and start them", strings.Join(passed, ", "))
+		return renewed, console.Errorf(console.CodeUnprotected, "not renewed because they have no replica: %s. Run the command again once they are protected, or stop and start them", strings.Join(passed, ", "))
 	}
 	return renewed, nil
 }
@@ -242,7 +242,7 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 		case g.Mode != pact.Protected || len(silent) == 0:
 			return g, nil
 		case try == hearingTries:
-			return nil, console.Errorf(console.CodeUnavailable, "it is not known which version guest %s runs on %s, whose daemon does not answer. Give the order again once it does", g.Name, silent[0])
+			return nil, console.Errorf(console.CodeUnavailable, "the version of guest %s on %s is unknown because the daemon is not responding. Run the command again once it responds", g.Name, silent[0])
 		}
 		select {
 		case <-time.After(time.Second):
@@ -272,10 +272,10 @@ func (p *program) renewGuest(ctx context.Context, progress io.Writer, name strin
 		hosts := outdated(g)
 		switch {
 		case slices.Contains(hosts, g.Replica) || o.dryRun && len(hosts) > 0:
-			fmt.Fprintf(progress, "%s gets a new replica on %s\n", plain.Text(name), plain.Text(g.Replica))
+			fmt.Fprintf(progress, "%s: creating a new replica on %s\n", plain.Text(name), plain.Text(g.Replica))
 			g, err = c.RenewGuest(ctx, name, console.RenewGuestRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		case len(hosts) > 0, g.Primary != home && g.Replica == home:
-			fmt.Fprintf(progress, "%s goes to %s\n", plain.Text(name), plain.Text(g.Replica))
+			fmt.Fprintf(progress, "%s: switching over to %s\n", plain.Text(name), plain.Text(g.Replica))
 			g, err = c.Switchover(ctx, name, console.SwitchoverRequest{Operator: operator(), Wait: o.waiting()})
 		default:
 			return g, nil
@@ -284,5 +284,5 @@ func (p *program) renewGuest(ctx context.Context, progress io.Writer, name strin
 			return g, err
 		}
 	}
-	return g, console.Errorf(console.CodeTimeout, "guest %s still has processes of the version before on %s; is the new version installed there?", name, strings.Join(outdated(g), " and "))
+	return g, console.Errorf(console.CodeTimeout, "guest %s still has processes of the previous version on %s; is the new version installed there?", name, strings.Join(outdated(g), " and "))
 }

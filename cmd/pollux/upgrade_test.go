@@ -53,7 +53,7 @@ func TestPlanUpgrade(t *testing.T) {
 		"then the other host":    {of("1", "2", "2"), "a", "systemctl restart pollux", ""},
 		"nothing is left":        {of("2", "2", "2"), "", "", ""},
 		"a guest lacks its copy": {func(s *console.ClusterStatus) { of("1", "2", "2")(s); s.Guests[0].State = "syncing" }, "a", "systemctl restart pollux", "guest g is syncing"},
-		"a member is away":       {func(s *console.ClusterStatus) { s.Members[1].State = "gone"; s.Quorum.Tolerates = 0 }, "w", "systemctl restart pollux", "none can be spared"},
+		"a member is away":       {func(s *console.ClusterStatus) { s.Members[1].State = "gone"; s.Quorum.Tolerates = 0 }, "w", "systemctl restart pollux", "none can be restarted"},
 		"then guests' processes": {func(s *console.ClusterStatus) { of("2", "2", "2")(s); s.Guests[0].Processes[0].Outdated = true }, "a", "pollux guest renew g", ""},
 		"several in one order": {func(s *console.ClusterStatus) {
 			of("2", "2", "2")(s)
@@ -111,7 +111,7 @@ func TestRenewInTurn(t *testing.T) {
 func TestAHostThatDoesNotAnswerIsNotTakenForRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		both := []console.Process{{Host: "a"}, {Host: "b", Outdated: true}}
-		for misses, want := range map[int]string{3: "[b] <nil>", hearingTries: "on b, whose daemon does not answer"} {
+		for misses, want := range map[int]string{3: "[b] <nil>", hearingTries: "b is unknown because the daemon is not responding"} {
 			g, err := heardOf(t.Context(), &console.Guest{Name: "g", Mode: pact.Protected, Primary: "a", Replica: "b"}, func(_ context.Context, name string) (*console.Guest, error) {
 				g := &console.Guest{Name: name, Mode: pact.Protected, Primary: "a", Replica: "b", Processes: both}
 				if misses--; misses >= 0 {

@@ -18,15 +18,15 @@ import (
 )
 
 func (p *program) userCommand() *cobra.Command {
-	return commandGroup("user", "Change who may use the API and the console from outside", `Change who may use the API and the console from outside, in place of root's Unix socket. A user has a token for
-programs, a password for browsers, or both, and one role:
+	return commandGroup("user", "Manage users of the API and web console", `User accounts provide remote access, as an alternative to root's Unix socket. A user has an API token, a password for
+the web console, or both. Permissions depend on the role:
 
-  viewer         looks at the cluster and its guests
-  auditor        a viewer who also reads the event log and the list of users
-  operator       starts, stops, moves, protects and resets guests, and reads the event log
-  administrator  everything
+  viewer         view the cluster and its guests
+  auditor        as viewer, and read the event log and the user list
+  operator       start, stop, move, protect and reset guests, and read the event log
+  administrator  full access
 
-The API is to be had where a member's configuration has an api_address.`,
+The API is available on members that have an api_address configured.`,
 		p.userAddCommand(), p.userRenewCommand(), p.userListCommand(), p.userRemoveCommand(),
 		p.userPasswordCommand(), p.userTOTPCommand(), p.userSessionsCommand(), p.userLogoutCommand())
 }
@@ -46,8 +46,8 @@ type tokenOptions struct {
 }
 
 func (o *tokenOptions) flags(cmd *cobra.Command, usual string) {
-	cmd.Flags().StringVar(&o.expires, "expires", "", "when the token ends: a time from now (90d, 12h), a day (2027-03-31, until its end), or never ("+usual+")")
-	cmd.Flags().StringVar(&o.file, "token-file", "", "write the token to this new file, which only you can read, instead of printing it")
+	cmd.Flags().StringVar(&o.expires, "expires", "", "token expiry: a duration (90d, 12h), the last valid day (2027-03-31), or never (default: "+usual+")")
+	cmd.Flags().StringVar(&o.file, "token-file", "", "write the token to this new file, readable only by you, instead of printing it")
 	dryRunFlag(cmd.Flags(), &o.dryRun)
 }
 
@@ -67,7 +67,7 @@ func parseExpires(text string, now time.Time) (time.Time, error) {
 	if life, err := parseTime(text, expiresMost); err == nil && life > 0 {
 		return now.Add(life), nil
 	}
-	return time.Time{}, usagef("--expires %q: give a time from now like 90d or 12h, a day like %s, or %s", text, now.AddDate(0, 3, 0).Format(time.DateOnly), never)
+	return time.Time{}, usagef("--expires %q: expected a duration such as 90d or 12h, a date such as %s, or %s", text, now.AddDate(0, 3, 0).Format(time.DateOnly), never)
 }
 
 // expiresMost is the longest time for which a token can be ordered, in days.
@@ -78,7 +78,7 @@ func parseTime(text string, most uint64) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 31)
 		if err != nil || n > most {
-			return 0, fmt.Errorf("%q is no number of days up to %d", days, most)
+			return 0, fmt.Errorf("%q is not a number of days up to %d", days, most)
 		}
 		return time.Duration(n) * 24 * time.Hour, nil
 	}
@@ -114,7 +114,7 @@ func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*consol
 		}
 		switch {
 		case o.dryRun:
-			fmt.Fprintf(w, "would be done: %s %s %s%s\n", u.Role, u.Name, done, until)
+			fmt.Fprintf(w, "dry run: %s %s %s%s\n", u.Role, u.Name, done, until)
 		case file != nil:
 			fmt.Fprintf(w, "%s %s %s%s; the token is in %s\n", u.Role, u.Name, done, until, plain.Text(o.file))
 		default:
@@ -129,24 +129,19 @@ func (p *program) userAddCommand() *cobra.Command {
 	var w passwordOptions
 	cmd := &cobra.Command{
 		Use:   "add NAME --role ROLE",
-		Short: "Make a user with a password, or with a token that is printed this once",
-		Long: `Make a user, and print its token. The cluster keeps only the token's hash: nobody can print it again. Who loses
-it has it renewed; who fears that it is known has the user removed and made anew. Standard output gets the token alone:
+		Short: "Create a user with an API token or a password",
+		Long: `The token is printed once, alone on standard output, or written to --token-file, which must not exist. The cluster
+stores only its hash. If it is lost, use "pollux user renew". If it is compromised, remove and recreate the user.
 
-  pollux user add jane --role operator --expires 90d > jane.token
-  pollux --api a@10.77.1.1:7702 --api-token-file jane.token status
-
-With --token-file the token goes to a new file that only its owner can read. With --password the user gets a password, with
-which people log in at https://ADDRESS:PORT, the api_address of any member, and no token:
-
-  pollux user add ada --role administrator --password`,
+With --password, the user gets a password instead of a token and logs in at https://ADDRESS:PORT, the api_address of any
+member.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !access.Role(role).Valid() {
 				if role == "" {
-					return usagef("--role is needed, one of %s", roleNames())
+					return usagef("--role is required, one of %s", roleNames())
 				}
-				return usagef("--role %s: give one of %s", role, roleNames())
+				return usagef("--role %s: expected one of %s", role, roleNames())
 			}
 			expires, err := parseExpires(o.expires, time.Now())
 			if err != nil {
@@ -159,12 +154,12 @@ which people log in at https://ADDRESS:PORT, the api_address of any member, and 
 			defer cancel()
 			return p.tell(cmd, o, func() (*console.NewUser, error) {
 				return p.client().AddUser(ctx, console.AddUserRequest{Name: args[0], Role: access.Role(role), Expires: expires, Operator: operator(), DryRun: o.dryRun})
-			}, "is added")
+			}, "added")
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", "", "what the user may do: "+roleNames())
+	cmd.Flags().StringVar(&role, "role", "", "role, which sets the user's permissions: "+roleNames())
 	must(cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(strings.Split(roleNames(), ", "), cobra.ShellCompDirectiveNoFileComp)))
-	o.flags(cmd, "that is usual")
+	o.flags(cmd, "never")
 	w.flags(cmd)
 	return p.withOutput(cmd)
 }
@@ -174,9 +169,9 @@ func (p *program) userRenewCommand() *cobra.Command {
 	var o tokenOptions
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
-		Short: "Give a user a new token, while the one before goes on for some days",
-		Long: `Give a user a new token, and print it. The one before stays good for a week, or as long as --overlap says, if it does not
-end sooner: whoever uses it has that time to change over. A token that somebody else may have is taken back by "pollux user remove".`,
+		Short: "Rotate a user's API token",
+		Long: `Prints a new token. The old token stays valid for the --overlap period, unless it expires sooner, so that clients can
+switch. To revoke a compromised token, use "pollux user remove".`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			expires, err := parseExpires(o.expires, time.Now())
@@ -187,7 +182,7 @@ end sooner: whoever uses it has that time to change over. A token that somebody 
 			if overlap != "" {
 				d, err := parseTime(overlap, expiresMost)
 				if err != nil || d < 0 {
-					return usagef("--overlap %q: give a time like 3d or 12h, or 0", overlap)
+					return usagef("--overlap %q: expected a duration such as 3d or 12h, or 0", overlap)
 				}
 				if r.OverlapSeconds = d.Seconds(); d == 0 {
 					r.OverlapSeconds = -1
@@ -198,20 +193,20 @@ end sooner: whoever uses it has that time to change over. A token that somebody 
 			return p.tell(cmd, o, func() (*console.NewUser, error) { return p.client().RenewUser(ctx, args[0], r) }, "has a new token")
 		},
 	}
-	cmd.Flags().StringVar(&overlap, "overlap", "", "how long the token before stays good (7d)")
-	o.flags(cmd, "as long from now as the one before was meant for")
+	cmd.Flags().StringVar(&overlap, "overlap", "", "how long the old token stays valid (default: 7d)")
+	o.flags(cmd, "the old token's lifetime")
 	return p.withOutput(cmd)
 }
 
 func (p *program) userListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the users of the API",
+		Short: "List users",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Users(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) {
-				rows := [][]string{{"NAME", "ROLE", "CREATED", "EXPIRES", "LOGS IN BY"}}
+				rows := [][]string{{"NAME", "ROLE", "CREATED", "EXPIRES", "LOGIN METHODS"}}
 				for _, u := range all {
 					rows = append(rows, []string{u.Name, string(u.Role), u.Created.Local().Format(time.DateTime), expiry(u, time.Now()), strings.Join(u.Logins, ", ")})
 				}
@@ -232,10 +227,10 @@ func expiry(u console.User, now time.Time) string {
 		text = u.Expires.Local().Format(time.DateTime)
 	}
 	if !u.Expires.IsZero() && !now.Before(u.Expires) {
-		text += " (has ended)"
+		text += " (expired)"
 	}
 	if u.FormerUntil.After(now) {
-		text += ", the one before " + u.FormerUntil.Local().Format(time.DateTime)
+		text += ", previous token " + u.FormerUntil.Local().Format(time.DateTime)
 	}
 	return text
 }
@@ -243,12 +238,12 @@ func expiry(u console.User, now time.Time) string {
 func (p *program) userRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Remove a user: tokens, password and sessions end",
+		Short: "Remove a user and revoke all tokens and sessions",
 		Args:  cobra.ExactArgs(1),
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			u, err := p.client().RemoveUser(ctx, args[0], console.RemoveUserRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, u, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%s%s %s is removed\n", map[bool]string{true: "would be done: "}[isDryRun(cmd)], u.Role, u.Name)
+				fmt.Fprintf(w, "%s%s %s removed\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], u.Role, u.Name)
 			})
 		}),
 	}

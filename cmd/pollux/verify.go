@@ -20,12 +20,14 @@ func (p *program) eventsVerifyCommand() *cobra.Command {
 	var trust trustOptions
 	cmd := &cobra.Command{
 		Use:   "verify [FILE|DIR]",
-		Short: "Check that an event log, or an archive of all logs, is whole and unchanged",
-		Long: `Check each line of an event log, closed segments included, and that it continues the one before. Without FILE it is this host's
-(` + filepath.Join(config.DefaultStateDir, "events.jsonl") + `). It ends with 1 where the log is broken. FILE may be an export, too: of a
-selection it says that it is one, and whether it is as it was exported.
+		Short: "Verify the integrity of an event log or archive",
+		Long: `Verifies every line of an event log and its hash chain, including closed segments. The default is this host's log, ` + filepath.Join(config.DefaultStateDir, "events.jsonl") + `.
+The exit code is 1 if the chain is broken, a segment is missing without a log-trim event, or a log-break event records
+removed lines.
 
-With the directory of ` + "`pollux events export`" + ` it checks the signatures and cosignatures of all logs in it, and needs no cluster for that.`,
+If FILE is an export, the command reports whether it is filtered and whether it was modified. For a directory from
+"pollux events export", it verifies the signatures and cosignatures of all logs offline, and exits with code 1 if they
+are not proven.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := config.Config{StateDir: config.DefaultStateDir}.EventLog()
@@ -36,7 +38,7 @@ With the directory of ` + "`pollux events export`" + ` it checks the signatures 
 				return p.verifyArchive(cmd, path, &trust)
 			}
 			if trust != (trustOptions{}) {
-				return usagef("--keys, --for and --heads are for the directory of an archive, and %s is none", path)
+				return usagef("--keys, --for and --heads require an archive directory, and %s is not one", path)
 			}
 			if is, err := p.verifyExport(cmd, path); is {
 				return err
@@ -46,19 +48,19 @@ With the directory of ` + "`pollux events export`" + ` it checks the signatures 
 			var broken *audit.Broken
 			switch {
 			case errors.As(err, &broken) && broken.Torn:
-				return fmt.Errorf("%w\nIt is what a crash leaves of an unfinished line; the daemon repairs it, and says so in the log, at its next start", err)
+				return fmt.Errorf("%w\nThis is an incomplete line left by a crash; the daemon repairs it at its next start and logs the repair", err)
 			case errors.As(err, &broken):
-				return p.verifyUndescribed(cmd, path, fmt.Errorf("%w\nThe %d lines before it are whole. Keep the file as it is and compare it with a backup", err, s.Events))
+				return p.verifyUndescribed(cmd, path, fmt.Errorf("%w\nThe %d lines before it are intact. Preserve the file and compare it with a backup", err, s.Events))
 			case err != nil:
 				return err
 			}
 			return p.write(cmd.OutOrStdout(), s, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is whole: %d events", path, s.Events)
+				fmt.Fprintf(w, "%s is intact: %d events", path, s.Events)
 				if s.From > 1 {
-					fmt.Fprintf(w, " (the %d before them were deleted, as the log says)", s.From-1)
+					fmt.Fprintf(w, " (the log records that %d earlier events were deleted)", s.From-1)
 				}
 				if s.Events > 0 {
-					fmt.Fprintf(w, " from %s to %s, the last one's hash is %s", s.First.Format(time.RFC3339), s.Last.Format(time.RFC3339), s.Head)
+					fmt.Fprintf(w, " from %s to %s, last hash %s", s.First.Format(time.RFC3339), s.Last.Format(time.RFC3339), s.Head)
 				}
 				fmt.Fprintln(w)
 			})

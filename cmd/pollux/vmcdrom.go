@@ -26,13 +26,13 @@ func (o vmOptions) drives(all ...*cdrom) (config *vmm.DriveConfig, err error) {
 	spec := pact.CDROM{Drive: true, Bus: pact.Bus(o.cdromBus)}.For(bool(o.windows) || len(paths) > 1)
 	switch {
 	case len(paths) == 0 && o.cdromBus != "":
-		return nil, usagef("--cdrom-bus needs --cdrom")
+		return nil, usagef("--cdrom-bus requires --cdrom")
 	case len(paths) == 0:
 		return nil, nil
 	case len(paths) > pact.MaxDrives:
 		return nil, usagef("--cdrom: %w", errTooManyDrives)
 	case len(paths) > len(spec.Discs()):
-		return nil, usagef("--cdrom-bus virtio has one drive, and --cdrom is given twice")
+		return nil, usagef("--cdrom-bus virtio has one drive, but --cdrom is specified twice")
 	}
 	config = &vmm.DriveConfig{SATA: spec.Bus == pact.BusSATA}
 	for i, path := range paths {
@@ -73,7 +73,7 @@ func (c *cdrom) change(m drive) string {
 			return err.Error()
 		}
 		c.file = nil
-		return "the drive is empty; the same key puts in what " + plain.Text(c.path) + " is then"
+		return "the drive is empty; press the same key to insert " + plain.Text(c.path) + " again"
 	}
 	medium, err := c.insert()
 	if err == nil {

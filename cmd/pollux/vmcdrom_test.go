@@ -39,7 +39,7 @@ func TestMediumOfVMRun(t *testing.T) {
 		file int // blocks; 0: no CD
 		size int64
 		says string
-	}{{20, 0, "empty"}, {0, 0, "no image of a CD"}, {30, 30 * 2048, "in the drive"}, {30, 0, "empty"}} {
+	}{{20, 0, "empty"}, {0, 0, "not a CD"}, {30, 30 * 2048, "in the drive"}, {30, 0, "empty"}} {
 		if step.file == 0 {
 			if err := os.WriteFile(path, make([]byte, 1<<20), 0o600); err != nil {
 				t.Fatal(err)

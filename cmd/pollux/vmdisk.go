@@ -41,7 +41,7 @@ func (d *rawDisk) Zero(offset, n int64, unmap bool) error {
 func openDisk(s string) (*rawDisk, error) {
 	path, rest, given := strings.Cut(s, ",")
 	if path == "" {
-		return nil, usagef("--disk %s: give FILE, with options after a comma", s)
+		return nil, usagef("--disk %s: expected FILE[,OPTION...]", s)
 	}
 	d, raw := &rawDisk{}, false
 	if given {
@@ -70,7 +70,7 @@ func openDisk(s string) (*rawDisk, error) {
 	case errors.Is(err, unix.EBUSY):
 		return nil, fmt.Errorf("disk: %w", cmp.Or(device.Free(), err))
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("disk %s does not exist: make one with \"truncate -s 1G %s\"", path, path)
+		return nil, fmt.Errorf("disk %s does not exist: create it with \"truncate -s 1G %s\"", path, path)
 	case err != nil:
 		return nil, fmt.Errorf("disk: %w", err)
 	}
@@ -78,7 +78,7 @@ func openDisk(s string) (*rawDisk, error) {
 	err = d.check(lock)
 	if err == nil && !raw {
 		if err = diskimage.CheckRaw(f); errors.Is(err, diskimage.ErrNotRaw) {
-			err = fmt.Errorf("%w. If the guest itself has written what looks so, say --disk %s,raw", err, path)
+			err = fmt.Errorf("%w. If it is a raw disk and the guest wrote that data, use --disk %s,raw", err, path)
 		}
 	}
 	if err != nil {
@@ -97,13 +97,13 @@ func (d *rawDisk) check(lock int) error {
 		return errors.New("neither a regular file nor a block device")
 	}
 	if d.size, err = d.Seek(0, io.SeekEnd); err != nil {
-		return fmt.Errorf("find its size: %w", err)
+		return fmt.Errorf("get its size: %w", err)
 	}
 	if d.size < sectorBytes {
-		return fmt.Errorf("%d bytes are too small, a disk has at least one sector of %d", d.size, sectorBytes)
+		return fmt.Errorf("%d bytes is too small: a disk needs at least one sector of %d", d.size, sectorBytes)
 	}
 	if d.size%sectorBytes != 0 {
-		return fmt.Errorf("%d bytes are not a multiple of %d; is it a raw image? (`pollux disk import` makes one, as does qemu-img convert -O raw)", d.size, sectorBytes)
+		return fmt.Errorf("%d bytes is not a multiple of %d; is it a raw image? (convert it with `pollux disk import` or qemu-img convert -O raw)", d.size, sectorBytes)
 	}
 	d.spec.SizeBytes = uint64(d.size)
 	if err := d.spec.CheckBlocks(); err != nil {

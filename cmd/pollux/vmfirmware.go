@@ -74,13 +74,13 @@ func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
 func (o vmOptions) openFirmware(config *vmm.Config) (*flashFile, error) {
 	switch {
 	case o.firmware.kind != pact.FirmwareUEFI:
-		return nil, usagef("--firmware %s: %s is the only one", o.firmware.kind, pact.FirmwareUEFI)
+		return nil, usagef("--firmware %s: only %s is supported", o.firmware.kind, pact.FirmwareUEFI)
 	case o.kernel != "" || o.initrd != "" || o.cmdline != "":
-		return nil, usagef("--kernel, --initrd and --cmdline do not go with --firmware: it reads its own from the disk")
+		return nil, usagef("--kernel, --initrd and --cmdline cannot be combined with --firmware, which boots from the disk")
 	}
 	code, vars, two := strings.Cut(o.firmware.image, ",")
 	if o.firmware.image != "" && (!two || code == "" || vars == "") {
-		return nil, usagef("--firmware-image %s: give CODE.fd,VARS.fd", o.firmware.image)
+		return nil, usagef("--firmware-image %s: expected CODE.fd,VARS.fd", o.firmware.image)
 	}
 	image, err := firmware.ReadImage(code, vars)
 	if err != nil {
@@ -107,7 +107,7 @@ func openFlash(path string) (*flashFile, error) {
 	if path == "" {
 		fd, err := unix.MemfdCreate("pollux-firmware", unix.MFD_CLOEXEC)
 		if err != nil {
-			return nil, fmt.Errorf("make a file in memory: %w", err)
+			return nil, fmt.Errorf("create an in-memory file: %w", err)
 		}
 		f = os.NewFile(uintptr(fd), "firmware")
 	} else if f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
@@ -135,5 +135,5 @@ func growFlash(f *os.File) error {
 	case 0, firmware.VarsSize:
 		return f.Truncate(platform.FlashSize)
 	}
-	return fmt.Errorf("%d bytes: a file of variables has %d, one of all flash memory %d", st.Size(), firmware.VarsSize, platform.FlashSize)
+	return fmt.Errorf("%d bytes: expected %d for a variable store or %d for a full flash image", st.Size(), firmware.VarsSize, platform.FlashSize)
 }

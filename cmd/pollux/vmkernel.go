@@ -7,7 +7,7 @@ const builtinLedger = "builtin:ledger"
 
 func builtinKernel(name string) ([]byte, error) {
 	if name != builtinLedger {
-		return nil, usagef("--kernel %s: there is only %s", name, builtinLedger)
+		return nil, usagef("--kernel %s: the only built-in kernel is %s", name, builtinLedger)
 	}
 	return ledger.Image(), nil
 }

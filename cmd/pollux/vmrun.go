@@ -33,7 +33,7 @@ import (
 
 // newVMCommand is "pollux vm": machines without a cluster.
 func newVMCommand() *cobra.Command {
-	return commandGroup("vm", "Run a machine without protection, to try a guest", "",
+	return commandGroup("vm", "Run a standalone, unprotected guest for testing", "",
 		newVMRunCommand())
 }
 
@@ -60,26 +60,24 @@ func newVMRunCommand() *cobra.Command {
 	var o vmOptions
 	cmd := &cobra.Command{
 		Use:   "run {--kernel FILE | --firmware uefi}",
-		Short: "Run one guest on this host, with its console here",
-		Long: `Run one guest on this host, with its console on this terminal. Nothing protects it and no daemon
-knows of it: this is for trying out whether a guest runs on Pollux.
+		Short: "Run a standalone guest with its serial console on this terminal",
+		Long: `Use this to test whether a guest runs on Pollux. It is unprotected and needs no cluster or daemon.
 
-A guest boots from a kernel, or with --firmware uefi from its own disk, as on a real machine. The firmware is
-OVMF as Debian's package ovmf has it. Its variables, boot entries among them, are forgotten in the end unless
---firmware-vars names a file for them, which is made where it is missing.
+The guest boots from --kernel or, with --firmware uefi, from its disk using OVMF (package ovmf). Firmware variables,
+boot entries and TPM state are discarded on exit unless --firmware-vars is set. swtpm is not sandboxed here.
 
-The guest's console is the serial port ttyS0; a Linux kernel that does not boot quietly finds it with
---cmdline console=ttyS0. On a terminal, Ctrl-] or Ctrl-A x ends the guest as a power cut does, Ctrl-A
-Ctrl-A sends one Ctrl-A. With --cdrom, Ctrl-A e takes the medium out of the guest's first drive, and puts in what FILE is
-by then when it is typed again; the signal SIGUSR1 does the same. Input that is not a terminal is passed on as it is, and its end ends nothing.
+--disk and --net take the options described in "pollux guest create", except size, bridge and mtu. The tap device must
+exist and determines the MTU; more than one queue requires a multi_queue tap.
 
-The command ends with 0 when the guest powers off or is ended from the terminal, and with 1 when it
-dies (but see --on-panic) or a signal ends it, which is a power cut too. A guest that resets boots again,
-unless --no-reboot is given.
+The serial console is ttyS0; for Linux, use --cmdline console=ttyS0. Piped input is passed through unchanged, and end of
+input does not stop the guest. On a terminal:
 
-  pollux vm run --kernel /boot/vmlinuz --initrd initrd.img --cmdline "console=ttyS0 quiet" \
-      --disk root.raw --net tap=tap0 --memory 512M
-  pollux vm run --firmware uefi --firmware-vars vars.raw --disk debian.raw --memory 1G`,
+  Ctrl-] or Ctrl-A x  power off the guest
+  Ctrl-A Ctrl-A       send Ctrl-A
+  Ctrl-A e            eject or reinsert the first --cdrom file; SIGUSR1 does the same
+
+The exit code is 0 if the guest powers off or you stop it from the terminal. It is 1 if the guest crashes (see
+--on-panic) or a signal powers it off. After a reset the guest reboots unless --no-reboot is set.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runVM(cmd.Context(), o) },
 	}
@@ -87,26 +85,26 @@ unless --no-reboot is given.
 	f.StringVar(&o.kernel, "kernel", "", "kernel image: an ELF with a PVH note, a bzImage, or "+builtinLedger)
 	f.StringVar(&o.initrd, "initrd", "", "initial RAM disk")
 	f.StringVar(&o.cmdline, "cmdline", "", "kernel command line")
-	f.StringVar(&o.firmware.kind, "firmware", "", "boot from the guest's own disk: uefi")
-	f.StringVar(&o.firmware.vars, "firmware-vars", "", "file that keeps the firmware's variables")
-	f.StringVar(&o.firmware.image, "firmware-image", "", "another OVMF than the package's: CODE.fd,VARS.fd")
+	f.StringVar(&o.firmware.kind, "firmware", "", "boot from the guest's disk: uefi")
+	f.StringVar(&o.firmware.vars, "firmware-vars", "", "file for the firmware variables (NVRAM), created if missing")
+	f.StringVar(&o.firmware.image, "firmware-image", "", "use a custom OVMF build: CODE.fd,VARS.fd")
 	trustFlags(f, &o.firmware.trust)
-	f.StringArrayVar(&o.disks, "disk", nil, "a disk: FILE[,bus=nvme][,readonly][,serial=TEXT][,queues=N][,logical-block=BYTES][,physical-block=BYTES][,raw]; the file is a raw disk, and \"raw\" says so of one that looks otherwise; may be repeated")
-	f.StringArrayVar(&o.cdroms, "cdrom", nil, "the image of a CD or DVD, in a drive behind the disks; may be given twice")
+	f.StringArrayVar(&o.disks, "disk", nil, "add a raw disk: FILE[,OPTION...]; the option raw accepts a file that looks like another format; repeatable")
+	f.StringArrayVar(&o.cdroms, "cdrom", nil, "ISO image for a CD-ROM drive, attached after the disks; repeat for a second drive")
 	f.Var(&o.cdromBus, "cdrom-bus", driveBusHelp)
-	f.StringArrayVar(&o.nets, "net", nil, "a network card: tap=NAME[,mac=MAC][,queues=N][,uso][,switch-control]; may be repeated")
-	f.StringVar(&o.memory, "memory", "256M", "memory, in bytes or with K, M, G")
-	f.IntVar(&o.cpus, "cpus", 1, "virtual CPUs")
-	f.StringVar(&o.cpu, "cpu", string(cpu.HostP), "what the guest's CPUs are: host (all that this one has), x86-64-v2, x86-64-v3 or x86-64-v4")
-	f.StringVar(&o.services.agentSocket, "agent", "", "make a Unix socket here that leads to the guest's agent (qemu-guest-agent)")
-	f.StringVar(&o.services.vncSocket, "vnc", "", "give a guest with firmware a screen, a keyboard and a mouse, and make a Unix socket here for VNC viewers")
-	f.StringVar(&o.services.keep, "balloon", "", "ask the guest to keep only so much of its memory")
-	f.StringVar(&o.onPanic, "on-panic", string(pact.PanicStop), "what becomes of a guest that has crashed, panicked or starved its watchdog: restart, stop or keep (it stands still)")
+	f.StringArrayVar(&o.nets, "net", nil, "add a NIC: tap=NAME[,OPTION...]; repeatable")
+	f.StringVar(&o.memory, "memory", "256M", "memory (RAM) size, in bytes or with suffix K, M or G")
+	f.IntVar(&o.cpus, "cpus", 1, "number of vCPUs (processor cores), 1 to 64")
+	f.StringVar(&o.cpu, "cpu", string(cpu.HostP), "CPU model: host (all features of this host), x86-64-v2, x86-64-v3 or x86-64-v4")
+	f.StringVar(&o.services.agentSocket, "agent", "", "path of a Unix socket to create for the guest agent (qemu-guest-agent)")
+	f.StringVar(&o.services.vncSocket, "vnc", "", "add a screen, keyboard and mouse, and serve VNC on this Unix socket; requires --firmware")
+	f.StringVar(&o.services.keep, "balloon", "", "balloon target: how much memory the guest should keep")
+	f.StringVar(&o.onPanic, "on-panic", string(pact.PanicStop), "action after a crash, panic or watchdog timeout: restart, stop or keep (paused)")
 	identityFlags(f, &o.identity)
 	f.Var(&o.windows, "os", osHelp)
-	f.Var((*clockOption)(&o.clock), "clock", "what the hardware clock shows: utc, or localtime, which --os windows chooses")
-	f.BoolVar(&o.noReboot, "no-reboot", false, "end, too, when the guest resets")
-	f.BoolVar(&o.debug, "debug", false, "log on standard error what the machine does, and which devices the guest misses")
+	f.Var((*clockOption)(&o.clock), "clock", "hardware clock (RTC): utc, or localtime, the default with --os windows")
+	f.BoolVar(&o.noReboot, "no-reboot", false, "exit when the guest resets")
+	f.BoolVar(&o.debug, "debug", false, "log VM activity and accesses to missing devices on standard error")
 	return cmd
 }
 
@@ -125,7 +123,7 @@ func runVM(ctx context.Context, o vmOptions) (err error) {
 	if err := kvm.Check(); err != nil {
 		return err
 	}
-	t, err := openTerminal(os.Stdin, os.Stdout, config.Drive != nil, "ends the guest")
+	t, err := openTerminal(os.Stdin, os.Stdout, config.Drive != nil, "powers off the guest")
 	if err != nil {
 		return err
 	}
@@ -133,11 +131,11 @@ func runVM(ctx context.Context, o vmOptions) (err error) {
 	config.Generation = newGeneration()
 	event, err := runMachine(ctx, config, o, t, cd)
 	if err == nil && event.Died() {
-		how := map[platform.PowerEvent]string{platform.Panicked: "the guest's kernel panicked", platform.WatchdogExpired: "the guest starved its watchdog"}[event]
+		how := map[platform.PowerEvent]string{platform.Panicked: "the guest's kernel panicked", platform.WatchdogExpired: "the guest's watchdog expired"}[event]
 		if how == "" {
 			how = "the guest crashed"
 		}
-		err = errors.New(how + "; its last words, if it had any, are above")
+		err = errors.New(how + "; see its console output above, if any")
 	}
 	return err
 }
@@ -180,7 +178,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 		case end:
 			power <- e // the last one: the guest stands still
 		default:
-			t.print([]byte(fmt.Sprintf("\r\npollux: the guest has died (%s) and stands still\r\n", e)))
+			t.print([]byte(fmt.Sprintf("\r\npollux: the guest has crashed (%s) and is paused\r\n", e)))
 		}
 	}
 	if m, err = vmm.New(config); err != nil {
@@ -234,7 +232,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 	case err = <-failed:
 	case <-t.left():
 	case <-ctx.Done():
-		err = errors.New("ended by a signal; the guest had no chance to shut down")
+		err = errors.New("terminated by a signal; the guest was not shut down")
 	}
 	if stopErr := m.Stop(); stopErr != nil {
 		err = errors.Join(err, fmt.Errorf("stop the guest: %w", stopErr))
@@ -266,10 +264,10 @@ const silentFor = 8 * time.Second
 // silentWhy says what to do about a guest that does not write to its serial console.
 func silentWhy(o vmOptions) string {
 	if o.firmware.kind != "" {
-		return "A Linux guest does with console=ttyS0 on its kernel's command line (in the guest: GRUB_CMDLINE_LINUX in /etc/default/grub)"
+		return "A Linux guest needs console=ttyS0 on its kernel command line (in the guest: GRUB_CMDLINE_LINUX in /etc/default/grub)"
 	}
 	if !strings.Contains(o.cmdline, "console=ttyS0") {
-		return "A Linux guest does with --cmdline console=ttyS0"
+		return "A Linux guest needs --cmdline console=ttyS0"
 	}
 	return "It may still be unpacking its kernel"
 }
@@ -304,7 +302,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		return config, release, usagef("--memory %s: %w", o.memory, err)
 	}
 	if config.MemoryBytes < memory.MinSize || config.MemoryBytes > memory.MaxSize {
-		return config, release, usagef("--memory %s: a guest has between 1M and 4T", o.memory)
+		return config, release, usagef("--memory %s: must be between 1M and 4T", o.memory)
 	}
 	if config.CPU, err = o.model(); err != nil {
 		return config, release, err
@@ -312,10 +310,10 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 	switch pact.PanicPolicy(o.onPanic) {
 	case pact.PanicRestart, pact.PanicStop, pact.PanicKeep:
 	default:
-		return config, release, usagef("--on-panic %s: restart, stop or keep", o.onPanic)
+		return config, release, usagef("--on-panic %s: expected restart, stop or keep", o.onPanic)
 	}
 	if o.cpus < 1 {
-		return config, release, usagef("--cpus %d: a guest has at least one", o.cpus)
+		return config, release, usagef("--cpus %d: must be at least 1", o.cpus)
 	}
 	switch {
 	case o.firmware.kind != "":
@@ -325,16 +323,16 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		}
 		opened = append(opened, flash)
 	case o.firmware.trust != pact.Trust{}:
-		return config, release, usagef("--secure-boot and --tpm need --firmware uefi")
+		return config, release, usagef("--secure-boot and --tpm require --firmware uefi")
 	case o.kernel == "":
-		return config, release, usagef("--kernel is needed: a file, or %s; or --firmware uefi", builtinLedger)
+		return config, release, usagef("--kernel is required (a file, or %s) unless --firmware uefi is set", builtinLedger)
 	default:
 		if config.Kernel, err = readKernel(o.kernel); err != nil {
 			return config, release, err
 		}
 	}
 	if config.Screen = o.services.vncSocket != ""; config.Screen && config.Firmware == nil {
-		return config, release, usagef("--vnc needs --firmware uefi, which switches the screen on")
+		return config, release, usagef("--vnc requires --firmware uefi, which initializes the screen")
 	}
 	config.Identity = o.identityOf()
 	if pact.ClockFor(o.clock, bool(o.windows)) == pact.ClockLocal {
@@ -393,7 +391,7 @@ func readImage(what, path string, limit uint64) ([]byte, error) {
 		return nil, fmt.Errorf("%s %s: not a regular file", what, path)
 	}
 	if uint64(st.Size()) > limit {
-		return nil, fmt.Errorf("%s %s: %s do not fit into %s", what, path, bytesText(uint64(st.Size())), bytesText(limit))
+		return nil, fmt.Errorf("%s %s: %s does not fit into %s", what, path, bytesText(uint64(st.Size())), bytesText(limit))
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -410,18 +408,18 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	}
 	name := o["tap"]
 	if name == "" {
-		return vmm.NetConfig{}, nil, usagef("--net %s: tap=NAME is needed", s)
+		return vmm.NetConfig{}, nil, usagef("--net %s: tap=NAME is required", s)
 	}
 	mac := mac.New()
 	if o["mac"] != "" {
 		mac, err = net.ParseMAC(o["mac"])
 		if err != nil || len(mac) != 6 || mac[0]&1 != 0 {
-			return vmm.NetConfig{}, nil, usagef("--net %s: give a unicast address like 02:00:00:12:34:56", s)
+			return vmm.NetConfig{}, nil, usagef("--net %s: expected a unicast address such as 02:00:00:12:34:56", s)
 		}
 	}
 	flags, err := interfaceNumber(name, "tun_flags")
 	if err != nil {
-		return vmm.NetConfig{}, nil, fmt.Errorf("there is no tap %q on this host: make it with `ip tuntap add %s mode tap && ip link set %s up`", name, plain.Shell(name), plain.Shell(name))
+		return vmm.NetConfig{}, nil, fmt.Errorf("tap %q not found on this host: create it with `ip tuntap add %s mode tap && ip link set %s up`", name, plain.Shell(name), plain.Shell(name))
 	}
 	multi := flags&unix.IFF_MULTI_QUEUE != 0
 	n := pact.NetSpec{}
@@ -430,7 +428,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	}
 	queues := n.QueuePairs(cpus)
 	if n.Queues > 1 && !multi {
-		return vmm.NetConfig{}, nil, fmt.Errorf("--net %s: the tap has one queue: make it with `ip tuntap add %s mode tap multi_queue`", s, plain.Shell(name))
+		return vmm.NetConfig{}, nil, fmt.Errorf("--net %s: the tap has one queue: create it with `ip tuntap add %s mode tap multi_queue`", s, plain.Shell(name))
 	}
 	if !multi {
 		queues = 1

@@ -82,7 +82,7 @@ func TestTerminalIsRawAndComesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	term, err := openTerminal(program, program, false, "ends the guest")
+	term, err := openTerminal(program, program, false, "powers off the guest")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func TestPipedConsole(t *testing.T) {
 	}
 	defer inR.Close()
 	defer outR.Close()
-	term, err := openTerminal(inR, outW, false, "ends the guest")
+	term, err := openTerminal(inR, outW, false, "powers off the guest")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestConsoleReaderThatGoesAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer outW.Close()
-	term, err := openTerminal(inR, outW, false, "ends the guest")
+	term, err := openTerminal(inR, outW, false, "powers off the guest")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,8 +229,8 @@ func TestDisksThatCantBeUsed(t *testing.T) {
 		again.Close()
 	}
 	for _, c := range []struct{ disk, text string }{
-		{"", "give FILE"},
-		{used + ",rw", "known are"},
+		{"", "expected FILE"},
+		{used + ",rw", "valid options:"},
 		{filepath.Join(dir, "missing"), "truncate -s"},
 		{dir + ",readonly", "neither"},
 		{"/dev/null", "neither"},
@@ -263,23 +263,23 @@ func TestVMRunRefusals(t *testing.T) {
 		text string
 		code int
 	}{
-		{nil, "--kernel is needed", exitUsage},
+		{nil, "--kernel is required", exitUsage},
 		{[]string{"--kernel", "builtin:other"}, "builtin:ledger", exitUsage},
 		{[]string{"--kernel", filepath.Join(dir, "missing")}, "kernel", exitFailed},
 		{[]string{"--kernel", dir}, "not a regular file", exitFailed},
 		{[]string{"--kernel", kernel, "--initrd", filepath.Join(dir, "missing")}, "initrd", exitFailed},
 		{[]string{"--kernel", kernel, "--initrd", kernel, "--memory", "1K"}, "between 1M", exitUsage},
-		{[]string{"--kernel", kernel, "--memory", "lots"}, "size like", exitUsage},
+		{[]string{"--kernel", kernel, "--memory", "lots"}, "size such as", exitUsage},
 		{[]string{"--kernel", kernel, "--cpus", "0"}, "at least one", exitUsage},
 		{[]string{"--kernel", kernel, "--disk", "x,y"}, "known are bus, readonly, serial, queues", exitUsage},
 		{[]string{"--kernel", kernel, "--disk", "x,queues=0"}, "between 1 and", exitUsage},
-		{[]string{"--kernel", kernel, "--disk", ",readonly"}, "give FILE", exitUsage},
+		{[]string{"--kernel", kernel, "--disk", ",readonly"}, "expected FILE", exitUsage},
 		{[]string{"--kernel", kernel, "--net", "name=x"}, "unknown", exitUsage},
 		{[]string{"--kernel", kernel, "--net", "mac=02:00:00:00:00:01"}, "tap=NAME", exitUsage},
 		{[]string{"--kernel", kernel, "--net", "tap=x,mac=03:00:00:00:00:01"}, "unicast", exitUsage},
 		{[]string{"--kernel", kernel, "--net", "tap=no-such-tap"}, "ip tuntap add", exitFailed},
-		{[]string{"--kernel", kernel, "--net", "tap=../lo"}, "no tap", exitFailed},
-		{[]string{"--kernel", kernel, "--net", "tap=lo"}, "no tap", exitFailed},
+		{[]string{"--kernel", kernel, "--net", "tap=../lo"}, "not found on this host", exitFailed},
+		{[]string{"--kernel", kernel, "--net", "tap=lo"}, "not found on this host", exitFailed},
 	} {
 		cmd := newVMCommand()
 		cmd.SetArgs(append([]string{"run"}, c.args...))
@@ -292,7 +292,7 @@ func TestVMRunRefusals(t *testing.T) {
 	if _, err := readImage("kernel", filepath.Join(dir, "none"), 1); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing image: %v", err)
 	}
-	if _, err := readImage("initrd", kernel, 3); err == nil || !strings.Contains(err.Error(), "do not fit") {
+	if _, err := readImage("initrd", kernel, 3); err == nil || !strings.Contains(err.Error(), "does not fit") {
 		t.Errorf("an image that is too large: %v", err)
 	}
 }

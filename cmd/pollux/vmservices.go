@@ -21,7 +21,7 @@ func (s vmServices) start(m *vmm.Machine, out *vmOutput) (stop func() error, err
 	if s.keep != "" {
 		keep, err := parseBytes(s.keep)
 		if err != nil || keep > m.RAM().Size() {
-			return nil, usagef("--balloon %s: a size up to the guest's memory", s.keep)
+			return nil, usagef("--balloon %s: expected a size up to the guest's memory", s.keep)
 		}
 		if err := m.SetBalloon(m.RAM().Size() - keep); err != nil {
 			return nil, fmt.Errorf("--balloon: %w", err)

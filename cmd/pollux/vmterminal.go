@@ -48,7 +48,7 @@ func openTerminal(in, out *os.File, drive bool, leaving string) (*terminal, erro
 	keys := "Ctrl-] or Ctrl-A x " + leaving
 	if drive {
 		t.media = make(chan struct{}, 1)
-		keys += ", Ctrl-A e changes the medium in its drive"
+		keys += ", Ctrl-A e ejects or inserts the CD-ROM"
 	}
 	if saved, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS); err == nil {
 		raw := *saved

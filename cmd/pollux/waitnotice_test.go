@@ -78,7 +78,7 @@ func TestWaitSubject(t *testing.T) {
 	defer merged.Close()
 	for line, want := range map[string]string{
 		"guest shutdown ehr": "guest ehr to shut down", "guest start --tag db": "each guest tagged db to start", "migrate ehr b": "guest ehr to switch over",
-		"guest stop ehr --dry-run --socket /s": "the daemon at /s to answer", "disk import a b": "a to be imported to b",
+		"guest stop ehr --dry-run --socket /s": "the daemon at /s to respond", "disk import a b": "a to be imported to b",
 		"status --nagios": "", "status --watch": "", "events -f": "", "console ehr": "", "guest stop ehr --json": "", "events -o csv": "",
 	} {
 		p := &program{}

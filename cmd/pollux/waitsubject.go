@@ -12,15 +12,15 @@ import (
 var clusterWaits = map[string]string{
 	"alert test":            "receiver {1} to accept the test message",
 	"backup plan run":       "the backup of {guest}",
-	"cert renew":            "a host with the CA's key to sign the certificate",
-	"fence test":            "the fence devices to answer",
-	"guest agent":           "the agent in {guest} to answer",
+	"cert renew":            "a host with the CA key to sign the certificate",
+	"fence test":            "the fence devices to respond",
+	"guest agent":           "the agent in {guest} to respond",
 	"guest backup":          "the backup of {guest}",
 	"guest clone":           "the disks of {guest} to be copied to {2}",
 	"guest create":          "the hosts to set up {guest}",
 	"guest drill":           "the drill of {guest} to finish",
 	"guest dump":            "the memory of {guest} to be written to {2}",
-	"guest export":          "the replica of {guest} to answer",
+	"guest export":          "the replica of {guest} to respond",
 	"guest hosts":           "{guest} to move to the hosts {2}",
 	"guest keys":            "{guest} to receive the keys",
 	"guest protect":         "the replica of {guest} to be synchronized",
@@ -39,7 +39,7 @@ var clusterWaits = map[string]string{
 	"host maintenance on":   "the guests to leave host {1}",
 	"host-shutdown":         "this host's guests to move or shut down",
 	"member replace":        "the guests of {1} to move to {2}",
-	"site send":             "site {1} to answer",
+	"site send":             "site {1} to respond",
 	"site takeover":         "the guests of site {1} to be restored and started",
 	"switchover":            "{guest} to switch over",
 }
@@ -54,7 +54,7 @@ var localWaits = map[string]string{
 	"disk resize":  "{1} to be resized",
 	"events":       "the event logs to be read",
 	"evidence":     "the records of {guest} to be read",
-	"guest import": "the machine in {2} and its disks to be read",
+	"guest import": "the source VM in {2} and its disks to be read",
 	"init":         "the cluster's keys and state to be written",
 	"join":         "the cluster to admit this machine",
 	"qualify":      "the qualification checks to finish",
@@ -91,7 +91,7 @@ func (p *program) waitSubject(cmd *cobra.Command, args []string) string {
 		subject = clusterWaits[path]
 	}
 	if subject == "" {
-		return "the daemon at " + cmp.Or(p.api, p.socket) + " to answer"
+		return "the daemon at " + cmp.Or(p.api, p.socket) + " to respond"
 	}
 	padded := append(slices.Clip(args), "", "")
 	guest := "guest " + padded[0]

@@ -126,15 +126,15 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 		fmt.Fprintln(w, "ALARM:", s.Apart)
 		return
 	}
-	quorum := fmt.Sprintf("%d of %d voters answer, leader %s", s.Quorum.Reachable, s.Quorum.Voters, dash(s.Leader))
+	quorum := fmt.Sprintf("%d of %d voters reachable, leader %s", s.Quorum.Reachable, s.Quorum.Voters, dash(s.Leader))
 	if !s.Quorum.Healthy {
-		quorum = "NO MAJORITY: " + quorum
+		quorum = "NO QUORUM: " + quorum
 	}
 	fmt.Fprintf(w, "%s, seen from %s\n", quorum, s.Host)
 	room := height - 3 // the two lines, and the cursor
 	room -= list(w, "alarms", headlines(s), min(room/3, room-8), func(a string) string { return "ALARM: " + a })
 
-	rows := [][]string{{"MACHINE", "ROLE", "STATE", "VOTER", "VERSION"}}
+	rows := [][]string{{"MEMBER", "ROLE", "STATE", "VOTER", "VERSION"}}
 	for _, m := range s.Members {
 		voter := map[bool]string{true: "yes", false: "no"}[m.Voter]
 		if m.Leader {
@@ -142,7 +142,7 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 		}
 		rows = append(rows, []string{m.Name, m.Role, m.State, voter, m.Version})
 	}
-	room -= shorten(w, "machines", rows, room/2)
+	room -= shorten(w, "members", rows, room/2)
 
 	guests := slices.Clone(s.Guests)
 	slices.SortStableFunc(guests, func(a, b console.Guest) int { return urgency(&a) - urgency(&b) })
