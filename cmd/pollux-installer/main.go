@@ -18,7 +18,7 @@ import (
 
 func main() {
 	if _, err := os.Stat(plan.Source); err != nil || len(os.Args) > 1 {
-		fmt.Fprintln(os.Stderr, "pollux-installer takes no arguments, and runs only from the medium that `make appliance` builds")
+		fmt.Fprintln(os.Stderr, "pollux-installer takes no arguments and runs only from the installation image built by `make appliance`")
 		os.Exit(2)
 	}
 	signal.Ignore(syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTSTP) // a slip of the hand leaves no half of a system

@@ -22,7 +22,7 @@ func (p *program) alarmListCommand() *cobra.Command {
 	var byCause bool
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List active alarms, root causes first",
+		Short: "Show active alarms, root causes first",
 		Args:  cobra.NoArgs,
 		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			if byCause {

@@ -60,9 +60,9 @@ func TestHoursHaveAZone(t *testing.T) {
 		code       int
 		zone, says string
 	}{
-		{"Europe/Berlin", nil, 0, "Europe/Berlin", "time of Europe/Berlin"},
-		{"Europe/Berlin", []string{"--zone", "Asia/Tokyo"}, 0, "Asia/Tokyo", "time of Asia/Tokyo"},
-		{"", nil, 0, "", "time of UTC"},
+		{"Europe/Berlin", nil, 0, "Europe/Berlin", "time zone Europe/Berlin"},
+		{"Europe/Berlin", []string{"--zone", "Asia/Tokyo"}, 0, "Asia/Tokyo", "time zone Asia/Tokyo"},
+		{"", nil, 0, "", "time zone UTC"},
 		{"CET-1CEST", nil, exitUsage, "", "--hours requires --zone"},
 	} {
 		t.Setenv("TZ", c.tz)

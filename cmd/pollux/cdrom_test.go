@@ -61,7 +61,7 @@ func TestDrivesOfVMRun(t *testing.T) {
 		{o: vmOptions{cdroms: []string{path, path}}, sata: true},
 		{o: vmOptions{cdroms: []string{path, path}, cdromBus: "virtio"}, says: "has one drive"},
 		{o: vmOptions{cdroms: []string{path, path, path}}, says: "at most two"},
-		{o: vmOptions{cdromBus: "sata"}, says: "needs --cdrom"},
+		{o: vmOptions{cdromBus: "sata"}, says: "requires --cdrom"},
 	} {
 		first, second := &cdrom{}, &cdrom{}
 		got, err := c.o.drives(first, second)

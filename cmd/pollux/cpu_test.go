@@ -17,7 +17,7 @@ func TestCPUTable(t *testing.T) {
 		"c": {Problem: "has not told"},
 	})
 	got := b.String()
-	for _, want := range []string{"3245120, scales", "0x17/0x31/0", "has not told", "2 features are common to all", "b lacks avx512f"} {
+	for _, want := range []string{"3245120, scalable", "0x17/0x31/0", "has not told", "2 features are common to all", "b lacks avx512f"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in\n%s", want, got)
 		}

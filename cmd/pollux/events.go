@@ -38,7 +38,7 @@ func (p *program) eventsCommand() *cobra.Command {
 	q := &o.query
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show the event logs of all members",
+		Short: "Show the event log of the whole cluster",
 		Long: `Shows the cluster's history and audit trail, oldest first: the last 100 events, or all events with --all, --since,
 --until, --to or --since-last-review. A warning names each member whose events are missing. With -o json, each event is
 the original log line, including its hash.

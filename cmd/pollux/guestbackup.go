@@ -33,7 +33,7 @@ func (p *program) guestBackupCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "backup NAME --to DIRECTORY",
-		Short: "Back up a guest's disks",
+		Short: "Create a full or incremental backup of a guest",
 		Long: `Creates a point-in-time backup of all disks of a running or stopped guest. If the guest agent responds, it freezes the
 file systems; otherwise the backup is crash-consistent. The backup runs on the replica's host if there is one. DIRECTORY
 is an absolute path that must exist on that host.

@@ -9,8 +9,8 @@ import (
 
 func TestWhatIsWrongWithAnExportsCommandLine(t *testing.T) {
 	for words, want := range map[string]string{
-		"": "behind --", "ehr restic": "behind --", "-- ehr restic": "behind --", "../x": "a guest's name", "ehr --sums f": "specify one after",
-		"ehr --room 0": "buffer must be between", "ehr --room much": "expected a size", "ehr --timeout 8d": "to 7 days", "ehr --stop --room 1G": "cannot be combined with other", "ehr --stop -- true": "cannot be combined with other",
+		"": "after --", "ehr restic": "after --", "-- ehr restic": "after --", "../x": "a guest's name", "ehr --sums f": "specify one after",
+		"ehr --room 0": "buffer must be between", "ehr --room much": "expected a size", "ehr --timeout 8d": "and 7 days", "ehr --stop --room 1G": "cannot be combined with other", "ehr --stop -- true": "cannot be combined with other",
 	} {
 		var out bytes.Buffer
 		cmd := (&program{}).rootCommand()

@@ -95,7 +95,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 		}
 	}
 
-	run("guest keys g enter nonsense", exitUsage, `"nonsense" is not a key`)
+	run("guest keys g enter nonsense", exitUsage, `unknown key "nonsense"`)
 	run("guest keys g ctrl-alt-del enter", 0, "") // the first answer is lost
 	m.Gets(t, display.Event{Hold: display.LeftCtrl | display.LeftAlt, Key: 0xd3}, display.Event{}, display.Event{Key: 0x1c})
 	run("guest screenshot g disk0.raw", exitUsage, "ending in .png")

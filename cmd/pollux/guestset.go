@@ -31,7 +31,7 @@ type hardwareFlags struct {
 
 func (p *program) guestSetCommand() *cobra.Command {
 	var c guestChanges
-	cmd := p.mutation("set", "Change a guest's settings and hardware", `Edits the configuration. The guest keeps its name, history, addresses, boot entries and replica disks.
+	cmd := p.mutation("set", "Change settings and hardware, e.g. add memory or grow a disk", `Edits the configuration. The guest keeps its name, history, addresses, boot entries and replica disks.
 
 All changes are first validated against the current configuration, by the rules of "pollux guest create". If one is
 invalid, nothing is changed. A change that depends on another needs a second command. Hardware is changed first and

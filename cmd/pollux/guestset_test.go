@@ -52,7 +52,7 @@ func TestSettingRequests(t *testing.T) {
 		{"set ehr", "", exitUsage, "", "nothing to change"},
 		{"set ehr --on-panic=", "", exitUsage, "", "restart, stop or keep"},
 		{"set ehr --remove-net 0 --switch-control on", "", exitUsage, "", "separate command"},
-		{"set ehr --cdrom-bus sata", "", exitUsage, "", "needs --cdrom"},
+		{"set ehr --cdrom-bus sata", "", exitUsage, "", "requires --cdrom"},
 		{"set ehr --hosts a --pool", "", exitUsage, "", "pin the guest's hosts"},
 		{"set ehr --cpus 2 --tpm", "ehr", exitRefused, "", "pollux: no"},
 		{"set ehr --start-after a --start-after b,c", "", 0, "start-after", `["a","b","c"]`},
@@ -65,7 +65,7 @@ func TestSettingRequests(t *testing.T) {
 		{"start-after ehr none", "", 0, "start-after", `"start_after":[]`},
 		{create + "--mode checkpoints --on-poweroff stop --start-after none --stop-timeout 2s", "", 0, "guests", `"on_panic":"restart","stop_ms":2000,"cpu"`},
 		{create + "--switch-control on --net lan", "", 0, "guests", `"switch_control":true`},
-		{create + "--switch-control on", "", exitUsage, "", "no NIC"},
+		{create + "--switch-control on", "", exitUsage, "", "no network card"},
 	} {
 		var requests []string
 		var bodies, out bytes.Buffer

@@ -171,7 +171,7 @@ func (p *program) snapshotRevertCommand() *cobra.Command {
 	var r restoring
 	cmd := &cobra.Command{
 		Use:   "revert NAME SNAPSHOT",
-		Short: "Revert a stopped guest to a snapshot",
+		Short: "Restore a stopped guest to a snapshot",
 		Long: `Rolls back the guest's disks, as "pollux guest restore" does from a backup. The guest next starts on the host that
 stores the snapshot. All snapshots are kept, including later ones.
 

@@ -26,7 +26,7 @@ the guest has memory, the command fails and the guest keeps running.`, &o, true,
 func (p *program) guestResumeCommand() *cobra.Command {
 	var o order
 	var host string
-	cmd := p.mutation("resume", "Resume a suspended guest", `Wakes the guest on the host that last ran it, or on the other host if the first is unreachable or its saved memory is
+	cmd := p.mutation("resume", "Resume (unpause) a suspended guest", `Wakes the guest on the host that last ran it, or on the other host if the first is unreachable or its saved memory is
 unusable. Protection returns once the replica is synchronized. Unlike "pollux guest start", this never boots a guest.`, &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
 			return p.client().Resume(ctx, name, console.ResumeRequest{Host: host, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})

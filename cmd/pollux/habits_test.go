@@ -47,7 +47,7 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 		"user add anna --role king":             "--role king: expected one of viewer",
 		"guest create g --kernel k --disk 40":   "did you mean 40G?",
 		"guest create g --kernel k --disk red":  `unknown option "red"; valid options: size`,
-		"guest create g --kernel k --net virtio,bridge=lan": `"virtio" is unknown`,
+		"guest create g --kernel k --net virtio,bridge=lan": `unknown option "virtio"`,
 		"guest create g --kernel k --net uso":               "bridge=NAME is required",
 		"guest create g --kernel k --disk size=":            "expected a size such as",
 	} {

@@ -15,7 +15,7 @@ import (
 func (p *program) guestHostsCommand() *cobra.Command {
 	var o order
 	var yes bool
-	cmd := p.mutation("hosts", "Change the hosts of a guest and its replica", `List the hosts in order of preference. The guest keeps running. You cannot remove the host that runs it or has its only
+	cmd := p.mutation("hosts", "Change a guest's hosts and move its replica's disks", `List the hosts in order of preference. The guest keeps running. You cannot remove the host that runs it or has its only
 current disk copy. A guest in the pool leaves the pool.
 
 To relocate the replica, the disks are copied to the new host while the old replica still protects the guest. The

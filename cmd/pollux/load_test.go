@@ -21,7 +21,7 @@ func TestLoadTables(t *testing.T) {
 		},
 	}, 24*60)
 	got := strings.Join(strings.Fields(b.String()), " ")
-	for _, want := range []string{"a 50 % 8 - - 1 GiB - 0 B/s - - - old - - - - - - - - - - Of a only 2", "ehr a b 1.75 0.75 25 % 1 MiB - - - 2 KiB/s lab old - - - - - - - - -"} {
+	for _, want := range []string{"a 50 % 8 - - 1 GiB - 0 B/s - - - old - - - - - - - - - - Data for a covers only 2", "ehr a b 1.75 0.75 25 % 1 MiB - - - 2 KiB/s lab old - - - - - - - - -"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, &b)
 		}

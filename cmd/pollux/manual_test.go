@@ -344,13 +344,16 @@ func walk(t *testing.T, ending string, f func(path, text string)) {
 	}
 }
 
+// substitution matches the output of another program within a command line.
+var substitution = regexp.MustCompile(`\$\([^)]*\)`)
+
 // commandsOf are the program's own among the commands of a line.
 func commandsOf(where, line string, whole bool) (all []shown) {
 	// What is set apart explains the command: in a drawing, or as a comment, which a shell may see as well.
 	line, apart, _ := strings.Cut(line, "  ")
 	apart = strings.TrimSpace(apart)
 	drawn := apart != "" && !strings.HasPrefix(apart, "#")
-	for _, words := range shellWords(line) {
+	for _, words := range shellWords(substitution.ReplaceAllString(line, "$$X")) {
 		if len(words) > 2 && words[0] == "ssh" {
 			words = words[2:]
 		}

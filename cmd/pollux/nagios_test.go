@@ -46,7 +46,7 @@ func TestVerdictsForMonitoring(t *testing.T) {
 		{"somebody sees to it, and it is there", calm, []console.Alarm{must}, nagiosCritical, "(acknowledged by ann)"},
 		{"what is new comes before what somebody knows", calm, []console.Alarm{old, can, old}, nagiosWarning, `the voter b / does not\nanswer (and 2 more) |`},
 		{"and after what is urgent", calm, []console.Alarm{must, old, can}, nagiosCritical, "guest ehr is down (and 2 more) |"},
-		{"no majority", lost, nil, nagiosCritical, "no majority"},
+		{"no majority", lost, nil, nagiosCritical, "no quorum"},
 		{"many", calm, many, nagiosWarning, "more: `pollux alarm list`"},
 	} {
 		v, text := judgeForNagios(c.s, c.all)

@@ -22,10 +22,10 @@ func TestParseNet(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"mac=02:00:00:12:34:56":            "bridge=NAME",
-		"bridge=lan,queues=0":              "queues=0: between 1 and 16",
-		"bridge=lan,queues=17":             "queues=17: between 1 and 16",
+		"bridge=lan,queues=0":              "queues=0: must be between 1 and 16",
+		"bridge=lan,queues=17":             "queues=17: must be between 1 and 16",
 		"bridge=lan,queues=two":            "queues=two",
-		"bridge=lan,mtu=1279":              "mtu=1279: between 1280 and 65521",
+		"bridge=lan,mtu=1279":              "mtu=1279: must be between 1280 and 65521",
 		"bridge=lan,mtu=":                  "mtu=",
 		"bridge=lan,offloads=no":           "unknown",
 		"bridge=lan,mac=03:00:00:12:34:56": "unicast",

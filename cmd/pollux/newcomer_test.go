@@ -33,7 +33,7 @@ func TestAMemberThatHasJustJoined(t *testing.T) {
 	s := &console.ClusterStatus{Host: "b", Cluster: "c1", Quorum: console.Quorum{Needed: 1}}
 	var out strings.Builder
 	statusTable(&out, s)
-	if text := out.String(); strings.Contains(text, "MAJORITY") || !strings.Contains(text, "b is joining") {
+	if text := out.String(); strings.Contains(text, "QUORUM") || !strings.Contains(text, "b is joining") {
 		t.Error(text)
 	}
 	if err := checkStatus(s); exitCode(err) != exitCodes[console.CodeNoQuorum] || strings.Contains(err.Error(), "0 of 0") {

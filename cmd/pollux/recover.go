@@ -19,7 +19,7 @@ func (p *program) recoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover the cluster after permanent loss of quorum",
+		Short: "Recover from a permanent loss of quorum",
 		Long: `Rebuilds the cluster from this member when a majority of the voters is destroyed or stolen. If they can be brought back,
 do that instead: cluster decisions that only they stored are lost.
 

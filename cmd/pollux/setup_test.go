@@ -116,7 +116,7 @@ func TestSetup(t *testing.T) {
 			t.Errorf("nothing is said of %q:\n%s", want, said)
 		}
 	}
-	next := regexp.MustCompile("on the machine b, .*`pollux setup --name b`.*\n\n(pollux1\\S+)\n").FindStringSubmatch(out)
+	next := regexp.MustCompile("Next, on b, .*`pollux setup --name b`.*\n\n(pollux1\\S+)\n").FindStringSubmatch(out)
 	if next == nil || !strings.Contains(out, "on w, within 1h: run `pollux setup --name w --witness`") || !strings.Contains(out, "ca.key") {
 		t.Fatalf("what comes next is missing:\n%s", out)
 	}
@@ -200,9 +200,9 @@ func TestWhetherAConfigurationFits(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct{ text, out, said, wrong string }{
-		"good":      {text: text("a", ""), out: "a.toml is good\n"},
-		"idle":      {text: text("a", "[flapping]\noff = true\nfaults = 9\n"), out: "a.toml can be used, but look at", said: "flapping.off"},
-		"renamed":   {text: text("pollux-a", ""), wrong: `certificate "a"`},
+		"good":      {text: text("a", ""), out: "a.toml is valid\n"},
+		"idle":      {text: text("a", "[flapping]\noff = true\nfaults = 9\n"), out: "a.toml can be used, but check the warnings", said: "flapping.off"},
+		"renamed":   {text: text("pollux-a", ""), wrong: `certificate is "a"`},
 		"no way in": {text: text("a", "api_address = \"192.0.2.1:7702\"\n"), out: "a.toml can be used", said: "but its API and web console are not remotely reachable"},
 	} {
 		for _, check := range []bool{true, false} {

@@ -111,7 +111,7 @@ type shownHost struct {
 func (p *program) hostShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Show a host's status and whether it can be powered off",
+		Short: "Show a member's status and whether it can be powered off",
 		Long: `Shows the host's guests and alarms, which guests would move if it were shut down now, and the impact of a sudden
 failure. NAME can also be the witness.`,
 		Args:              cobra.ExactArgs(1),

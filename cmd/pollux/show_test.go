@@ -35,7 +35,7 @@ func TestHostShow(t *testing.T) {
 	if strings.Contains(out.String(), "b's clock") {
 		t.Errorf("it has an alarm of b:\n%s", out.String())
 	}
-	if _, err := hostOf("c", s, r, all); err == nil || !strings.Contains(err.Error(), "it has a, b, w") {
+	if _, err := hostOf("c", s, r, all); err == nil || !strings.Contains(err.Error(), "the cluster has a, b, w") {
 		t.Errorf("of a host that is not there: %v", err)
 	}
 }
@@ -53,7 +53,7 @@ func TestShowAfterALoss(t *testing.T) {
 	showHost(&host, h)
 	showGuest(&guest, &shownGuest{Guest: g})
 	for text, want := range map[string]string{host.String(): "\nruns: -\n", guest.String(): "last primary"} {
-		if !strings.Contains(text, want) || strings.Contains(text, "runs it") {
+		if !strings.Contains(text, want) || strings.Contains(text, "  primary") {
 			t.Errorf("%q is missing:\n%s", want, text)
 		}
 	}

@@ -21,7 +21,7 @@ func (p *program) siteCommand() *cobra.Command {
 	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token, and the sending site transfers
 the backups created by its backup plans. If the sending site is lost, its guests can fail over to the receiving site.`,
 		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteTakeoverCommand(),
-		p.siteOrderCommand("revoke NAME", "Revoke a site's token; its copies remain usable for failover", "can no longer send copies", (*console.Client).RevokeSite),
+		p.siteOrderCommand("revoke NAME", "Revoke a site's token; its copies remain usable", "can no longer send copies", (*console.Client).RevokeSite),
 		p.siteOrderCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
 
@@ -199,7 +199,7 @@ func (p *program) siteTakeoverCommand() *cobra.Command {
 	var before string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "takeover NAME --bridge THERE=HERE", Short: "Fail over the guests of a lost site",
+		Use: "takeover NAME --bridge THERE=HERE", Short: "Start the guests of a lost site here (site failover)",
 		Long: `A site failover restores another site's guests from their newest site copies and starts them in start order. Run it on
 the host that stores the copies.
 

@@ -31,7 +31,7 @@ func (p *program) statusCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the health of the cluster and its guests",
+		Short: "Show cluster health and readiness",
 		Long: `Shows failover readiness, quorum, members, guests and alarms, as seen by this member. Guest filters affect only the
 guest list. The JSON output has a revision that changes with everything except counters and measurements; polling
 scripts can pass it to --unless, which uses a status up to a second old.

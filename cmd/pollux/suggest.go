@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,17 +20,25 @@ const (
 	minRelativeScore = 0.6
 )
 
+// Factors for the score of a match.
+const (
+	contextBoost = 1.5 // it is below the command that was typed, or is named by the next word
+	literalBoost = 2   // its name or summary has the word as typed, not just its stem or a synonym
+	similarBoost = 5   // the word is another tool's name for it
+)
+
 // helpSynonyms are groups of words that the help search treats as equivalent.
 var helpSynonyms = []string{
 	"guest vm domain", "host node", "member node", "list ls", "show info get describe inspect view", "create add new make",
 	"delete remove del rm purge", "set change edit modify", "cancel abort stop", "config configuration", "password passwd",
 	"memory mem ram", "nic net network interface", "disk volume drive scsi", "note comment description annotation", "alarm problem",
+	"upgrade update",
 }
 
 // searchHelp also tries an unknown word as two words run together, like "addnode".
 func searchHelp(index *textsearch.Index, query string) []textsearch.Hit {
 	hits := index.Search(query)
-	for i := 3; len(hits) == 0 && len(query) <= maxWordBytes && i <= len(query)-2; i++ {
+	for i := 2; len(hits) == 0 && len(query) <= maxWordBytes && i <= len(query)-2; i++ {
 		if split := query[:i] + " " + query[i:]; len(textsearch.Terms(split)) == 2 || query[i:] == "on" {
 			hits = slices.DeleteFunc(index.Search(split), func(h textsearch.Hit) bool { return h.Coverage < 1 })
 		}
@@ -78,6 +87,12 @@ func suggestCommands(parent *cobra.Command, word string, rest []string) []*cobra
 		names = append(names, c.Name())
 	}
 	found := commandsByMeaning(parent, word, rest)
+	// The search omits command groups, and names that are stop words, like "why".
+	for _, c := range visibleCommands(parent.Root()) {
+		if c.Name() == word && (len(found) == 0 || !parent.HasParent() && onlyGroups(c) && len(rest) == 0) {
+			found = withSpelling(found, c, true)
+		}
+	}
 	if near := nearest(word, names); near != "" && near != word {
 		found = withSpelling(found, siblings[slices.Index(names, near)], strings.HasPrefix(near, word))
 	}
@@ -115,16 +130,34 @@ func commandsByMeaning(parent *cobra.Command, word string, rest []string) []*cob
 	for i, h := range hits {
 		c := commands[h.Doc]
 		if parent.HasParent() && strings.HasPrefix(c.CommandPath(), parent.CommandPath()+" ") {
-			hits[i].Score *= 1.5
+			hits[i].Score *= contextBoost
+		}
+		if c.Name() == word || spells(c.Short, word) {
+			hits[i].Score *= literalBoost
 		}
 		if c.Name() == next {
-			hits[i].Score *= 1.5
+			hits[i].Score *= contextBoost
 		}
 		if takesGuestVerbs(parent) && strings.Contains(similarCommands[commandKey(c)]+",", " "+word+",") {
-			hits[i].Score *= 5
+			hits[i].Score *= similarBoost
 		}
 	}
 	return bestHits(hits, commands)
+}
+
+// spells reports whether one word of text, or two adjacent ones, are word: "power on" spells "power-on" and "poweron".
+func spells(text, word string) bool {
+	if len(word) > maxWordBytes {
+		return false
+	}
+	word, previous := strings.ReplaceAll(word, "-", ""), ""
+	for w := range strings.FieldsFuncSeq(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) }) {
+		if w == word || previous+w == word {
+			return true
+		}
+		previous = w
+	}
+	return false
 }
 
 func helpDocument(c *cobra.Command) textsearch.Document {
@@ -150,14 +183,20 @@ func suggestFlags(c *cobra.Command, word string) []string {
 	var names []string
 	var documents []textsearch.Document
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
+		if !f.Hidden && f.Name != "help" {
 			names = append(names, f.Name)
 			documents = append(documents, textsearch.Document{{Text: f.Name, Weight: 3}, {Text: f.Usage, Weight: 1}})
 		}
 	})
 	word = strings.TrimRight(word, "0123456789") // qm numbers its devices: --net0
 	index := textsearch.New(documents, append([]string{"yes force"}, helpSynonyms...)...)
-	found := bestHits(searchHelp(index, word), names)
+	hits := searchHelp(index, word)
+	for i, h := range hits {
+		if spells(c.Flag(names[h.Doc]).Usage, word) {
+			hits[i].Score *= literalBoost
+		}
+	}
+	found := bestHits(hits, names)
 	if near := nearest(word, names); near != "" {
 		found = withSpelling(found, near, strings.HasPrefix(near, word))
 	}

@@ -23,8 +23,8 @@ func TestSuggestions(t *testing.T) {
 		"pollux backup stop":           "backup cancel ehr",
 		"pollux cert list":             "certificates",
 		"pollux disk check":            "backup verify",
-		"pollux events":                "log; logs; history; guest events",
-		"pollux guest backup":          "vzdump 100; backup create ehr",
+		"pollux events":                "logs; history; guest events",
+		"pollux guest backup":          "vzdump 100",
 		"pollux guest cdrom":           "change-media ehr; guest eject ehr; guest iso",
 		"pollux guest clone":           "vm.clone; guest template ehr",
 		"pollux guest create":          "vm.create; vm create ehr; guest define x",
@@ -33,17 +33,17 @@ func TestSuggestions(t *testing.T) {
 		"pollux guest list":            "guests; vms; vm ls",
 		"pollux guest restore":         "backup restore ehr",
 		"pollux guest screen":          "guest vnc ehr",
-		"pollux guest set":             "guest edit ehr; setvcpus ehr 4; attach-disk ehr; detach-disk ehr; guest resize ehr; help grow a disk",
+		"pollux guest set":             "guest edit ehr; setvcpus ehr 4; attach-disk ehr; detach-disk ehr; help grow a disk",
 		"pollux guest show":            "show ehr; guest info ehr",
 		"pollux guest snapshot create": "snapshot-create-as ehr; snapshot.create; snapshot create ehr",
 		"pollux guest snapshot delete": "delsnapshot ehr; snapshot.remove",
 		"pollux guest snapshot list":   "listsnapshot ehr; snapshot-list ehr",
-		"pollux guest snapshot revert": "snapshot-revert ehr; guest snapshot rollback ehr",
+		"pollux guest snapshot revert": "snapshot-revert ehr; guest snapshot rollback ehr; guest snapshot restore ehr",
 		"pollux guest start":           "guest boot ehr; poweron ehr; guest power-on ehr; strat ehr; guest strat ehr --yes; guest strat --help; help guest strat",
 		"pollux guest status":          "guest config ehr; domstate ehr",
 		"pollux guest stop":            "guest poweroff ehr; guest power-off ehr; guest halt ehr",
 		"pollux guest suspend":         "hibernate ehr; guest save ehr; pause ehr",
-		"pollux guest switchover":      "guest failover ehr; vm.migrate ehr; vm migrate ehr",
+		"pollux guest switchover":      "vm.migrate ehr; vm migrate ehr",
 		"pollux host list":             "hosts; members; node list; member list",
 		"pollux host maintenance on":   "host drain b; evacuate b; host.maintenance.enter b",
 		"pollux host show":             "host status b; member show b",
@@ -56,6 +56,11 @@ func TestSuggestions(t *testing.T) {
 		"pollux user password":         "user passwd ada",
 		"pollux user totp":             "user 2fa ada",
 		"pollux completion bash":       "completion bsh",
+		"pollux why":                   "guest why ehr",
+		"pollux host maintenance":      "maintenance",
+		"pollux site takeover":         "site failover north",
+		"pollux guest hosts":           "move-disk ehr",
+		"pollux upgrade plan":          "update",
 		"--apart":                      "guest create g --anti-affinity h",
 		"--cdrom":                      "guest create g --iso x",
 		"--disk":                       "guest create g --scsi0 x",
@@ -74,6 +79,17 @@ func TestSuggestions(t *testing.T) {
 			if code != exitUsage || !regexp.MustCompile("did you mean `"+want+"( [^a-z]|`)").MatchString(out) {
 				t.Errorf("%s: exit code %d, want %s in:\n%s", line, code, want, out)
 			}
+		}
+	}
+}
+
+// A word that fits several commands lists the one that is wanted, though not always first.
+func TestAmbiguousSuggestions(t *testing.T) {
+	for line, want := range map[string]string{
+		"backup create ehr": "guest backup", "guest resize ehr": "guest set", "log": "events", "cluster": "status", "guest failover ehr": "guest switchover",
+	} {
+		if out, code := typeWords(t, strings.Fields(line)...); code != exitUsage || !strings.Contains(out, "\n  pollux "+want+"  ") {
+			t.Errorf("%s: exit code %d, want %s in:\n%s", line, code, want, out)
 		}
 	}
 }

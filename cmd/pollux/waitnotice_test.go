@@ -35,7 +35,7 @@ func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
 	mockDaemon(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
 	var running sync.WaitGroup
 	defer running.Wait()
-	daemonOnly := []string{"cert confirm", "events keys", "fault report", "site accept", "version"}
+	daemonOnly := []string{"cert confirm", "events keys", "fault report", "help", "site accept", "version"}
 	all := (&program{}).rootCommand()
 	for _, c := range leaves(all) {
 		path := strings.TrimPrefix(c.CommandPath(), "pollux ")

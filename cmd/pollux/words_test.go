@@ -157,6 +157,7 @@ var commandLines = map[string]string{
 var askNobody = map[string]string{
 	"bench": "measures", "demo": "has guests of its own", "demo keeper": "is a part of that", "demo agent": "is a part of that", "vm run": "shows the guest's own console",
 	"guest console": "shows the guest's own console",
+	"help":          "prints built-in text",
 	"openapi":       "tells of this program",
 	"console":       "is guest console",
 	"guest screen":  "shows the guest's own screen", "guest screenshot": "writes a file", "guest keys": "says nothing",
