@@ -21,7 +21,7 @@ func (in *Installer) line(question string) (string, error) {
 
 // ask puts all questions. The answers of the round before are proposed.
 func (in *Installer) ask(m plan.Machine, before plan.Answers) (plan.Answers, error) {
-	in.tell("\nEnter takes what stands in brackets. Nothing is written before you confirm it.\n\n")
+	in.tell("\nPress Enter to accept the default in brackets. Nothing is written until you confirm.\n\n")
 	a := plan.Answers{}
 	for _, q := range plan.Questions {
 		if !q.Open(a) {
@@ -74,7 +74,7 @@ func (in *Installer) password() (string, error) {
 		return in.Secret()
 	}
 	for {
-		first, err := secret("Password of root (the keyboard is a US one)")
+		first, err := secret("Root password (US keyboard layout)")
 		if err != nil {
 			return "", err
 		}
@@ -82,11 +82,11 @@ func (in *Installer) password() (string, error) {
 			in.tell("  %s\n", err)
 			continue
 		}
-		second, err := secret("Once more")
+		second, err := secret("Repeat the password")
 		if err != nil || first == second {
 			return first, err
 		}
-		in.tell("  the two are not the same\n")
+		in.tell("  the passwords do not match\n")
 	}
 }
 
@@ -103,7 +103,7 @@ func (in *Installer) table(rows [][]string) {
 	_ = w.Flush() // nobody could be told
 }
 
-func holds(d plan.Disk) string { return "holds " + cmp.Or(d.Holds, "nothing known") }
+func holds(d plan.Disk) string { return "contains " + cmp.Or(d.Holds, "no recognized data") }
 
 func (in *Installer) showDisks(disks []plan.Disk) {
 	rows := [][]string{{"DISK", "SIZE", "MODEL", "SERIAL OR WWN", ""}}
@@ -114,7 +114,7 @@ func (in *Installer) showDisks(disks []plan.Disk) {
 }
 
 func (in *Installer) showCards(cards []plan.Card) {
-	rows := [][]string{{"CARD", "MAC", "DRIVER", "LINK"}}
+	rows := [][]string{{"NIC", "MAC", "DRIVER", "LINK"}}
 	for _, c := range cards {
 		rows = append(rows, []string{c.Name, c.MAC, c.Driver, map[bool]string{true: "yes", false: "no"}[c.Link]})
 	}
@@ -130,5 +130,5 @@ func (in *Installer) showAnswers(a plan.Answers, d plan.Disk) {
 	}
 	in.table(rows)
 	about := strings.Join(strings.Fields(plan.Size(d.Bytes)+" "+d.Model+" "+d.Serial), " ")
-	in.tell("All on %s (%s) will be lost. It %s.\n", d.Name, plain.Text(about), plain.Text(holds(d)))
+	in.tell("All data on %s (%s) will be erased. It %s.\n", d.Name, plain.Text(about), plain.Text(holds(d)))
 }

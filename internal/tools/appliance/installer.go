@@ -35,7 +35,7 @@ type Installer struct {
 
 // Run returns nil once the machine is installed, and may be restarted. After a failure it tells of it, and asks.
 func (in *Installer) Run(ctx context.Context) error {
-	in.tell("\nThis installs a host or a witness of Pollux. Checking the medium...\n")
+	in.tell("\nThis installs a Pollux host or witness. Verifying the installation image...\n")
 	if err := in.Hardware.Prepare(ctx); err != nil {
 		return err
 	}
@@ -45,8 +45,8 @@ func (in *Installer) Run(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			in.tell("\nNot installed: %s\n\n", plain.Lines(err.Error()))
-			if _, err := in.line("Press Enter to answer at this console"); err != nil {
+			in.tell("\nInstallation failed: %s\n\n", plain.Lines(err.Error()))
+			if _, err := in.line("Press Enter to install interactively"); err != nil {
 				return err
 			}
 		}
@@ -72,7 +72,7 @@ func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
 	in.showCards(m.Cards)
 	a, err := plan.Read(file, m)
 	if err != nil {
-		return false, fmt.Errorf("no disk was touched, because of %s:\n%w", answersFile, err)
+		return false, fmt.Errorf("no disk was modified because of errors in %s:\n%w", answersFile, err)
 	}
 	p, err := plan.New(a, m, identity())
 	if err != nil {
@@ -91,10 +91,10 @@ func (in *Installer) byHand(ctx context.Context) error {
 		}
 		if !slices.ContainsFunc(m.Disks, func(d plan.Disk) bool { return d.Unfit() == "" }) {
 			in.showDisks(m.Disks)
-			return errors.New("there is no disk to install on: attach one, or make a volume in the RAID controller")
+			return errors.New("no disk to install on: attach one, or create a volume in the RAID controller")
 		}
 		if len(m.Cards) == 0 {
-			return errors.New("there is no network card that this system has a driver for")
+			return errors.New("no supported NIC found")
 		}
 		if a, err = in.ask(m, a); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (in *Installer) byHand(ctx context.Context) error {
 			return err
 		}
 		in.showAnswers(a, p.Disk)
-		name, err := in.line("To erase " + p.Disk.Name + " and install, type its name. Anything else goes back")
+		name, err := in.line("Type the disk name to erase " + p.Disk.Name + " and install, or anything else to go back")
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (in *Installer) install(ctx context.Context, p *plan.Plan) error {
 		return err
 	}
 	if !slices.Contains(m.Disks, p.Disk) {
-		return fmt.Errorf("%s is not the disk that it was a moment ago; no disk was touched", p.Disk.Name)
+		return fmt.Errorf("%s has changed since it was selected; no disk was modified", p.Disk.Name)
 	}
 	title := ""
 	for _, s := range p.Steps {
@@ -139,7 +139,7 @@ func (in *Installer) install(ctx context.Context, p *plan.Plan) error {
 			return fmt.Errorf("%s on %s: %w", title, p.Disk.Name, err)
 		}
 	}
-	in.tell("\nInstalled. After the restart log in as root, here or by ssh: `pollux setup` begins.\n")
+	in.tell("\nInstalled. After the restart, log in as root here or over ssh: `pollux setup` starts automatically.\n")
 	return nil
 }
 

@@ -86,13 +86,13 @@ func TestNothingIsWrittenUnconfirmed(t *testing.T) {
 		bench
 		typed, want string
 	}{
-		"Enter, again and again": {typed: "\nw\n" + strings.Repeat("\n", 50), want: "this answer is needed"},
-		"Enter to confirm":       {typed: aWitness + "\n", want: "All on sda (480 GB ONE) will be lost. It holds ntfs"},
+		"Enter, again and again": {typed: "\nw\n" + strings.Repeat("\n", 50), want: "a value is required"},
+		"Enter to confirm":       {typed: aWitness + "\n", want: "All data on sda (480 GB ONE) will be erased. It contains ntfs"},
 		"yes to confirm":         {typed: aWitness + "yes\n"},
 		"another disk's name":    {typed: aWitness + "sdb\n"},
-		"a disk was swapped":     {bench{swapAt: 2}, aWitness + "sda\n", "is not the disk that it was"},
-		"a file does not erase":  {bench{file: strings.Replace(fileOfOne, "true", "false", 1)}, "", "no disk was touched"},
-		"a file of another":      {bench{file: strings.Replace(fileOfOne, "ONE", "NINE", 1)}, "", "no disk \"NINE\""},
+		"a disk was swapped":     {bench{swapAt: 2}, aWitness + "sda\n", "has changed since it was"},
+		"a file does not erase":  {bench{file: strings.Replace(fileOfOne, "true", "false", 1)}, "", "no disk was modified"},
+		"a file of another":      {bench{file: strings.Replace(fileOfOne, "ONE", "NINE", 1)}, "", "disk \"NINE\" not found"},
 		"a damaged medium":       {bench: bench{file: fileOfOne, damaged: errors.New("damaged")}},
 	} {
 		shown, err := c.run(t, c.typed)
@@ -156,8 +156,8 @@ func TestDisksAreTold(t *testing.T) {
 		{"name": "sdg", "type": "disk", "size": 9, "pttype": "dos"}]}`))
 	want := []plan.Disk{
 		{Name: "sda", Bytes: 9, Model: "PERC H730", Serial: "S", WWN: "0x1", Holds: "vfat, ext4 ANSWERS"},
-		{Name: "sdb", Bytes: 9, Holds: "iso9660 POLLUX_INSTALLER", Taken: "has the installer"},
-		{Name: "sdc", Bytes: 9, Holds: "vfat Answers", Taken: "has the answers"},
+		{Name: "sdb", Bytes: 9, Holds: "iso9660 POLLUX_INSTALLER", Taken: "contains the installer"},
+		{Name: "sdc", Bytes: 9, Holds: "vfat Answers", Taken: "contains the answer file"},
 		{Name: "sdd", Bytes: 9, Holds: "partitions", Taken: "is in use"},
 		{Name: "sde", Bytes: 9, Taken: "is read-only"},
 		{Name: "sdg", Bytes: 9, Holds: "partitions"},

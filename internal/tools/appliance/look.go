@@ -80,9 +80,9 @@ func disks(devices []device) (all []plan.Disk) {
 			switch {
 			case disk.Taken != "":
 			case part.Label == mediumLabel:
-				disk.Taken = "has the installer"
+				disk.Taken = "contains the installer"
 			case part.hasAnswers():
-				disk.Taken = "has the answers"
+				disk.Taken = "contains the answer file"
 			case part.Mountpoint != "":
 				disk.Taken = "is in use"
 			case part.RO:
@@ -130,7 +130,7 @@ func (Server) Prepare(ctx context.Context) error {
 		_, _ = command(ctx, "", "ip", "link", "set", "dev", c.Name, "up") // it is shown without a link then
 	}
 	if _, err := command(ctx, "", "env", "--chdir", mediumDir, "sha256sum", "--quiet", "--check", "SHA256SUMS"); err != nil {
-		return fmt.Errorf("the medium is damaged, or can't be read: write or attach the image again: %w", err)
+		return fmt.Errorf("the installation image is damaged or unreadable: write or attach it again: %w", err)
 	}
 	return nil
 }
@@ -174,13 +174,13 @@ func (Server) Answers(ctx context.Context) ([]byte, error) {
 		_, busy := command(ctx, "", "umount", dir)
 		return b, errors.Join(err, busy)
 	}
-	return nil, fmt.Errorf("%s are all named %s: leave one of them in the machine", strings.Join(volumes, " and "), answersLabel)
+	return nil, fmt.Errorf("%s all have the label %s: detach all but one", strings.Join(volumes, " and "), answersLabel)
 }
 
 func readAnswers(dir string) ([]byte, error) {
 	text, err := textfile.ReadFile(filepath.Join(dir, answersFile), plan.FileMax)
 	if err != nil {
-		return nil, fmt.Errorf("read the answers: %w", err)
+		return nil, fmt.Errorf("read the answer file: %w", err)
 	}
 	return text, nil
 }

@@ -82,7 +82,7 @@ func Prepare(o Options) (_ *Export, err error) {
 	}
 	if o.Sums != "" {
 		if e.sums, err = createSums(o.Sums); err != nil {
-			return nil, fmt.Errorf("keep the sums in %s: %w", plain.Shell(o.Sums), err)
+			return nil, fmt.Errorf("save the checksums in %s: %w", plain.Shell(o.Sums), err)
 		}
 	}
 	return e, nil
@@ -91,7 +91,7 @@ func Prepare(o Options) (_ *Export, err error) {
 // takeDir makes the directory this export's. Whoever can open a socket there reads all of a disk.
 func (e *Export) takeDir() error {
 	if err := os.MkdirAll(e.o.Dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory of the sockets: %w", err)
+		return fmt.Errorf("create the socket directory: %w", err)
 	}
 	dir, err := os.Open(e.o.Dir)
 	if err != nil {
@@ -99,7 +99,7 @@ func (e *Export) takeDir() error {
 	}
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		dir.Close()
-		return fmt.Errorf("the guest's disks are being exported already: `pollux guest export %s --stop` ends that", plain.Shell(e.o.Guest))
+		return fmt.Errorf("the guest's disks are already being exported: stop the export with `pollux guest export %s --stop`", plain.Shell(e.o.Guest))
 	}
 	e.lock = dir
 	return cmp.Or(dir.Chmod(0o700), e.emptyDir())
@@ -153,7 +153,7 @@ func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) erro
 		overlay, err := e.compare(alive, d, &s)
 		if err == nil {
 			running.Go(func() {
-				end(cmp.Or(serveDisk(serving, root, d.Name, overlay, s.Socket), errors.New("qemu-nbd was told to end")))
+				end(cmp.Or(serveDisk(serving, root, d.Name, overlay, s.Socket), errors.New("qemu-nbd was terminated")))
 			})
 			err = awaitServer(alive, s.Socket)
 		}
@@ -167,7 +167,7 @@ func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) erro
 		if <-alive.Done(); ctx.Err() != nil {
 			return nil
 		}
-		return fmt.Errorf("the export has ended: %w", context.Cause(alive))
+		return fmt.Errorf("the export stopped: %w", context.Cause(alive))
 	}
 	return e.runProgram(alive, all)
 }
@@ -221,12 +221,12 @@ func (e *Export) runProgram(ctx context.Context, all []Served) error {
 		if cmd.Process != nil {
 			_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL) // what a shell has started may outlive it
 		}
-		return fmt.Errorf("the export has ended before the backup program, whose backup is not whole: %w", context.Cause(ctx))
+		return fmt.Errorf("the export stopped before the backup program finished, so the backup is incomplete: %w", context.Cause(ctx))
 	case err != nil:
-		return fmt.Errorf("the backup program %s has failed: %w", plain.Shell(e.o.Program[0]), err)
+		return fmt.Errorf("the backup program %s failed: %w", plain.Shell(e.o.Program[0]), err)
 	case e.sums != nil:
 		if err := e.sums.keep(); err != nil {
-			return fmt.Errorf("the backup is made, but its sums are not in %s: %w", plain.Shell(e.o.Sums), err)
+			return fmt.Errorf("the backup succeeded, but its checksums were not saved in %s: %w", plain.Shell(e.o.Sums), err)
 		}
 	}
 	return nil

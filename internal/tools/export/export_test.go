@@ -141,9 +141,9 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, o := range map[string]Options{
-		"read the earlier sums": {Since: b.path("rotten")}, "neither a whole file": {Since: b.path("short")}, "no such file": {Since: b.path("none")},
-		"no backup 2": {Since: b.path("g-disk0.2.qcow2")}, "no image of a backup of g": {Since: b.path("h-disk0.1.qcow2")},
-		"remove the file that is there": {Sums: b.path("disk0.raw")}, "name of a backup's image": {Sums: b.path("g-disk0.1.qcow2")}, "keep the sums in": {Sums: b.path("no/where")},
+		"read the previous checksums": {Since: b.path("rotten")}, "neither a complete": {Since: b.path("short")}, "no such file": {Since: b.path("none")},
+		"no backup 2": {Since: b.path("g-disk0.2.qcow2")}, "not a backup image of g": {Since: b.path("h-disk0.1.qcow2")},
+		"remove the existing file": {Sums: b.path("disk0.raw")}, "reserved for a backup image": {Sums: b.path("g-disk0.1.qcow2")}, "save the checksums in": {Sums: b.path("no/where")},
 	} {
 		if err := b.run(momentOf(disk), o, ": > ran"); err == nil || !strings.Contains(err.Error(), want) || b.file("ran") != nil {
 			t.Errorf("%+v: %v, want %q", o, err, want)
@@ -172,7 +172,7 @@ func TestAProgramIsEndedBeforeItsReadFails(t *testing.T) {
 	over, end := context.WithCancelCause(t.Context())
 	m := Moment{Disks: []Disk{{"disk0", lost{4 << 20, end}, 4 << 20}}, Over: over.Done(), Why: func() error { return context.Cause(over) }}
 	err := b.run(m, Options{}, `nbdcopy "$(uri disk0)" - | { cat > /dev/null; : > kept; }`)
-	if err == nil || !strings.Contains(err.Error(), "not whole: the guest was taken over") || b.file("kept") != nil {
+	if err == nil || !strings.Contains(err.Error(), "incomplete: the guest was taken over") || b.file("kept") != nil {
 		t.Errorf("%v; half of the disk was kept: %v", err, b.file("kept") != nil)
 	}
 }
@@ -192,7 +192,7 @@ func TestOneExportOfAGuestAtATime(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	err = first.Serve(ctx, momentOf(make([]byte, 512)), func(all []Served) {
 		defer cancel()
-		if _, err := Prepare(o); err == nil || !strings.Contains(err.Error(), "exported already") {
+		if _, err := Prepare(o); err == nil || !strings.Contains(err.Error(), "already being exported") {
 			t.Errorf("a second one: %v", err)
 		}
 		if out, err := exec.Command("nbdinfo", "--size", "nbd+unix:///?socket="+all[0].Socket).CombinedOutput(); err != nil || string(out) != "512\n" {

@@ -26,7 +26,7 @@ func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), e
 	}
 	if root, err = detachedMount(device); err != nil {
 		unix.Close(device)
-		return nil, nil, fmt.Errorf("make a file system of FUSE: %w", err)
+		return nil, nil, fmt.Errorf("create a FUSE file system: %w", err)
 	}
 	top := &fs.Inode{}
 	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: readMax, DisableXAttrs: true}, OnAdd: func(ctx context.Context) {
@@ -38,7 +38,7 @@ func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), e
 	server, err := fs.Mount(fmt.Sprint("/dev/fd/", device), top, options)
 	if err != nil {
 		root.Close()
-		return nil, nil, fmt.Errorf("serve a file system of FUSE: %w", err)
+		return nil, nil, fmt.Errorf("serve a FUSE file system: %w", err)
 	}
 	return root, server.Wait, nil
 }

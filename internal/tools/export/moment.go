@@ -33,7 +33,7 @@ func Open(conn io.ReadWriter, names []string) (Moment, error) {
 		return Moment{}, err
 	}
 	if len(disks) != len(names) {
-		return Moment{}, fmt.Errorf("the replica has %d disks, and the guest %d: give the order again when the change of its hardware is over", len(disks), len(names))
+		return Moment{}, fmt.Errorf("the replica has %d disks but the guest has %d: retry when the hardware change is complete", len(disks), len(names))
 	}
 	m := Moment{Over: f.Done(), Why: f.Err}
 	for i, d := range disks {

@@ -32,7 +32,7 @@ const (
 func findTools() error {
 	for _, tool := range []string{"qemu-nbd", "qemu-img", "qemu-io"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return fmt.Errorf("%s is missing, which an export needs: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora)", tool)
+			return fmt.Errorf("an export requires %s: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora)", tool)
 		}
 	}
 	return nil
@@ -79,7 +79,7 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []backups.Rang
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, "--disable", "--merge", bitmap, "-b", scratch, "-F", "qcow2", name, bitmap},
 	} {
 		if err := runTool(ctx, dir, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(writes.Bytes()) }, words...); err != nil {
-			return "", fmt.Errorf("make the bitmap of %s: %w", d.Name, err)
+			return "", fmt.Errorf("create the bitmap of %s: %w", d.Name, err)
 		}
 	}
 	return name, nil

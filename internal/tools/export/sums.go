@@ -35,7 +35,7 @@ func openEarlier(path, guest string) (earlier, error) {
 		err = zip.ErrFormat
 	}
 	if errors.Is(err, zip.ErrFormat) {
-		err = errors.New("it is neither a whole file of --sums nor the image of a backup")
+		err = errors.New("neither a complete --sums file nor a backup image")
 	}
 	return sumsFile{z}, err
 }
@@ -68,12 +68,12 @@ type newSums struct {
 func createSums(path string) (*newSums, error) {
 	// It replaces the file of that name, which must not be a backup, or anything else.
 	if backups.IsImageName(filepath.Base(path)) {
-		return nil, errors.New("that is the name of a backup's image")
+		return nil, errors.New("that name is reserved for a backup image")
 	}
 	if old, err := openEarlier(path, ""); err == nil {
 		old.Close()
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("remove the file that is there, or choose another name: %w", err)
+		return nil, fmt.Errorf("remove the existing file, or choose another name: %w", err)
 	}
 	file, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(0o600))
 	if err != nil {

@@ -189,7 +189,7 @@ func (n Named) look() error {
 	case n.kind != aDirectory && info.IsDir():
 		return fmt.Errorf("%s is a directory", n.path)
 	case n.kind == aProgram && info.Mode()&0o111 == 0:
-		return fmt.Errorf("%s is no program: nobody may execute it", n.path)
+		return fmt.Errorf("%s is not executable", n.path)
 	}
 	return nil
 }

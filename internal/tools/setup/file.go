@@ -31,24 +31,24 @@ func Text(c config.Config) []byte {
 		return strconv.Quote(s)
 	}
 	b.WriteString("# Written by `pollux setup`. All keys are explained in the manual, configuration.md. To check it: pollux daemon --check-config\n\n")
-	line("name", text(c.Name), "The machine's name in the cluster.")
-	line("cluster_address", text(c.ClusterAddress), "Where the other members reach this one: TCP.")
-	line("gossip_address", text(c.GossipAddress), "The same, TCP and UDP.")
-	line("api_address", text(c.APIAddress), "Pages and API for users with a login.")
-	line("api_name", text(c.APIName), "The name by which browsers find this machine.")
-	line("api_certificate_file", text(c.APICertificateFile), "The site's certificate for it, with those of its issuers. A renewed one is taken over without a restart.")
-	line("api_key_file", text(c.APIKeyFile), "The key of that certificate.")
-	line("replication_address", text(c.ReplicationAddress), "Where guests' copies come in. All TCP ports of it have to be open between the hosts.")
+	line("name", text(c.Name), "Member name in the cluster.")
+	line("cluster_address", text(c.ClusterAddress), "Address for connections from other members (TCP).")
+	line("gossip_address", text(c.GossipAddress), "Gossip address (TCP and UDP).")
+	line("api_address", text(c.APIAddress), "Web console and API.")
+	line("api_name", text(c.APIName), "DNS name that browsers use for this member.")
+	line("api_certificate_file", text(c.APICertificateFile), "Your certificate for that name, with its chain. A renewed certificate is loaded without a restart.")
+	line("api_key_file", text(c.APIKeyFile), "Private key of that certificate.")
+	line("replication_address", text(c.ReplicationAddress), "Address for replication traffic. All TCP ports must be open between the hosts.")
 	if len(c.ReplicationAddresses) > 0 {
 		var all []string
 		for _, a := range c.ReplicationAddresses {
 			all = append(all, strconv.Quote(a))
 		}
-		line("replication_addresses", "["+strings.Join(all, ", ")+"]", "Where guests' copies come in: the links between the hosts, in the same order on both.")
+		line("replication_addresses", "["+strings.Join(all, ", ")+"]", "Addresses of the replication links, in the same order on both hosts.")
 	}
-	line("state_dir", text(c.StateDir), "Disks of guests, and the cluster's log.")
+	line("state_dir", text(c.StateDir), "Guest disks and the cluster log.")
 	if len(c.Bridges) > 0 {
-		b.WriteString("\n# The networks that guests know, and this machine's bridges for them.\n[bridges]\n")
+		b.WriteString("\n# Guest network names, mapped to this host's bridges.\n[bridges]\n")
 		for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 			fmt.Fprintf(&b, "%s = %s\n", strconv.Quote(name), strconv.Quote(c.Bridges[name]))
 		}
@@ -61,7 +61,7 @@ func Text(c config.Config) []byte {
 }
 
 // ErrThere says that there is a configuration already.
-var ErrThere = errors.New("there is a configuration already")
+var ErrThere = errors.New("a configuration file already exists")
 
 // Write makes the file, and its directory. A file that has settings stays as it is.
 func Write(path string, text []byte) error {

@@ -66,10 +66,11 @@ func Judge(c *config.Config, role pki.Role, f Facts) (v Verdict) {
 	}
 	v.Warnings = slices.Clone(c.Warnings)
 	fail(f.Name != "" && f.Name != c.Name,
-		"name = %q: this machine is %q in its cluster, by its certificate %[2]q, whatever its host name is: write name = %[2]q again. To give it another name, remove it from the cluster and have it join anew", c.Name, f.Name)
-	fail(role != "" && f.Role != "" && role != f.Role, "this machine's certificate is a %s's: run `pollux %[1]s`", f.Role)
+		"name = %q: this member's name in the cluster and in its certificate is %q, regardless of the host name: restore name = %[2]q. "+
+			"To rename it, remove it from the cluster and join again", c.Name, f.Name)
+	fail(role != "" && f.Role != "" && role != f.Role, "this member has a %s certificate: run `pollux %[1]s`", f.Role)
 	fail(f.Role == pki.RoleHost && c.ReplicationAddress == "", "replication_address is not set: a host needs it for checkpoint streams")
-	fail(len(c.Socket()) > longestSocket, "the path of the API's socket is too long for Linux (%s): choose a shorter run_dir", c.Socket())
+	fail(len(c.Socket()) > longestSocket, "the API socket path is too long for Linux (%s): choose a shorter run_dir", c.Socket())
 	for _, dir := range directories(c) {
 		fail(f.Wrong[dir] != "", "%s: %s", dir.key, f.Wrong[dir])
 	}
@@ -86,23 +87,23 @@ func Judge(c *config.Config, role pki.Role, f Facts) (v Verdict) {
 				v.Lacks = append(v.Lacks, ip)
 			}
 		case lacks && a.copies && !witness && len(c.ReplicationAddresses) == 1:
-			warn(true, "guests run on this host, and none is protected until this is put right: replication_address %s is not an address of this machine", ip)
+			warn(true, "guests on this host run unprotected until this is fixed: replication_address %s is not a local address", ip)
 		case lacks && a.copies && !witness:
-			warn(true, "this link carries no checkpoints until it is put right: replication_addresses: %s is not an address of this machine", ip)
+			warn(true, "this link is unused until this is fixed: replication_addresses: %s is not a local address", ip)
 		case lacks && a.key == apiKey:
-			warn(!f.Apart, "the daemon runs, and nobody reaches its API and pages from elsewhere until this is put right: %s %s is not an address of this machine", a.key, a.text)
+			warn(!f.Apart, "the daemon runs, but its API and web console are not remotely reachable until this is fixed: %s %s is not a local address", a.key, a.text)
 		case !a.copies && !f.Apart:
-			fail(lacks, "%s %s is not an address of this machine; it has %s", a.key, a.text, plain.Text(strings.Join(slices.Sorted(maps.Keys(f.Own)), ", ")))
-			fail(slices.Contains(f.Taken, a.text), "%s %s is in use: another Pollux daemon runs here, or another program has the port (`ss -ltnp` and `ss -lunp` show which)", a.key, a.text)
+			fail(lacks, "%s %s is not a local address; available: %s", a.key, a.text, plain.Text(strings.Join(slices.Sorted(maps.Keys(f.Own)), ", ")))
+			fail(slices.Contains(f.Taken, a.text), "%s %s is in use by another Pollux daemon or another program (check with `ss -ltnp` and `ss -lunp`)", a.key, a.text)
 		}
 		if n, err := strconv.Atoi(port); err == nil {
 			warn(f.AnyPort > 0 && f.AnyPort <= n && n <= f.LastPort,
-				"%s: any program, a guest's process too, may have got port %d when the daemon starts: choose one that is not between %d and %d", a.key, n, f.AnyPort, f.LastPort)
+				"%s: port %d is ephemeral, so any process, including a guest's, may hold it when the daemon starts: choose one that is not between %d and %d", a.key, n, f.AnyPort, f.LastPort)
 		}
 	}
-	warn(f.Volatile, "state_dir = %q is in memory: the disks of guests, and this machine's place in the cluster, are lost when it restarts", c.StateDir)
+	warn(f.Volatile, "state_dir = %q is in memory: guest disks and cluster membership are lost on reboot", c.StateDir)
 	for _, h := range slices.Sorted(maps.Keys(c.Fencing.Hosts)) {
-		warn(len(f.Others) > 0 && !slices.Contains(f.Others, h), "fencing.hosts.%s: this machine knows no member %[1]s. It knows %s", h, strings.Join(f.Others, ", "))
+		warn(len(f.Others) > 0 && !slices.Contains(f.Others, h), "fencing.hosts.%s: unknown member %[1]s. Known members: %s", h, strings.Join(f.Others, ", "))
 	}
 	if witness {
 		for _, key := range hostKeys(c) {
@@ -130,17 +131,17 @@ func judgeGuests(c *config.Config, f Facts) (warnings []string) {
 		for _, b := range c.ReplicationAddresses[:i] {
 			one, two := f.Own[a], f.Own[b]
 			warn(one.IsValid() && two.IsValid() && one.Overlaps(two) && !one.Addr().IsLoopback(),
-				"replication_addresses: %s and %s are in the same network, so that one cable may carry both: give each link a network of its own", b, a)
+				"replication_addresses: %s and %s are in the same subnet and may be routed over one cable: use a separate subnet for each link", b, a)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Network.Probe)) {
 		own := c.Network.Probe[name]
-		warn(f.Own[own.String()].IsValid(), "network.probe.%s: %s is this machine's own address, which always answers: give that of a router", plain.Text(name), own)
+		warn(f.Own[own.String()].IsValid(), "network.probe.%s: %s is a local address, which always responds: use a router's address", plain.Text(name), own)
 	}
 	warn(len(f.Accounts) > 0 && c.DataPlane.Confine != "off",
-		"dataplane.first_user = %d: %s may reach into guests' processes, which have the next %d numbers: choose others, or leave the key out", c.DataPlane.FirstUser, plain.Text(strings.Join(f.Accounts, ", ")), guestUsers)
+		"dataplane.first_user = %d: %s could access guest processes, which use the next %d IDs: choose another range, or remove the key", c.DataPlane.FirstUser, plain.Text(strings.Join(f.Accounts, ", ")), guestUsers)
 	most := longestSocket - len(c.RunDir) - guestSocket
-	warn(most < usualName && len(c.Socket()) <= longestSocket, "run_dir = %q is so long that no guest can run whose name has more than %d characters: choose a shorter one", c.RunDir, max(most, 0))
+	warn(most < usualName && len(c.Socket()) <= longestSocket, "run_dir = %q is too long for guest names of more than %d characters: choose a shorter one", c.RunDir, max(most, 0))
 	return warnings
 }
 

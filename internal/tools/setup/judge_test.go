@@ -34,21 +34,21 @@ func TestJudge(t *testing.T) {
 		want  string    // E: an error, W: a warning, L: addresses that are missing; "" nothing
 	}{
 		"all is there":                    {},
-		"renamed with its host":           {facts: func(f *Facts) { f.Name = "old" }, want: `E certificate "old"`},
+		"renamed with its host":           {facts: func(f *Facts) { f.Name = "old" }, want: `E certificate is "old"`},
 		"the other daemon":                {role: pki.RoleWitness, want: "E run `pollux host`"},
 		"the certificate can't be read":   {facts: func(f *Facts) { f.Name, f.Role = "", "" }},
-		"moved":                           {facts: func(f *Facts) { f.Lacks = []string{"10.77.1.1"} }, want: "E cluster_address 10.77.1.1:7700 is not an address of this machine; it has 10.77\nE gossip_address"},
-		"its network is away":             {text: "api_address = \"10.9.0.1:7702\"", facts: func(f *Facts) { f.Lacks = []string{"10.9.0.1"} }, want: "W nobody reaches its API"},
+		"moved":                           {facts: func(f *Facts) { f.Lacks = []string{"10.77.1.1"} }, want: "E cluster_address 10.77.1.1:7700 is not a local address; available: 10.77\nE gossip_address"},
+		"its network is away":             {text: "api_address = \"10.9.0.1:7702\"", facts: func(f *Facts) { f.Lacks = []string{"10.9.0.1"} }, want: "W API and web console are not remotely reachable"},
 		"moved, and removed":              {facts: func(f *Facts) { f.Lacks, f.Apart = []string{"10.77.1.1"}, true }},
 		"for another machine":             {facts: func(f *Facts) { *f = Facts{Lacks: []string{"10.77.1.1", "10.77.2.1"}} }, want: "L 10.77.1.1 10.77.2.1"},
 		"somebody has the port":           {facts: func(f *Facts) { f.Taken = []string{"10.77.1.1:7701"} }, want: "E gossip_address 10.77.1.1:7701 is in use"},
-		"the cable is out":                {facts: func(f *Facts) { f.Lacks = []string{"10.77.2.1"} }, want: "W none is protected until this is put right"},
+		"the cable is out":                {facts: func(f *Facts) { f.Lacks = []string{"10.77.2.1"} }, want: "W unprotected until this is fixed"},
 		"a file in the way":               {wrong: [2]string{"run_dir", "/run is not a directory"}, want: "E run_dir: /run is not"},
 		"state in memory":                 {facts: func(f *Facts) { f.Volatile = true }, want: "W state_dir"},
-		"a port that programs get":        {text: "api_address = \"10.77.1.1:40000\"", want: "W api_address: any program"},
+		"a port that programs get":        {text: "api_address = \"10.77.1.1:40000\"", want: "W api_address: port 40000 is ephemeral"},
 		"a socket that is too long":       {text: "run_dir = \"/" + strings.Repeat("r", 100) + "\"", want: "E shorter run_dir"},
 		"guests' sockets that are":        {text: "run_dir = \"/" + strings.Repeat("r", 70) + "\"", want: "W more than 6 characters"},
-		"a host that nobody knows":        {text: "[fencing.hosts.c]\nagent = \"/a\"", want: "W fencing.hosts.c: this machine knows no member c. It knows b, w"},
+		"a host that nobody knows":        {text: "[fencing.hosts.c]\nagent = \"/a\"", want: "W fencing.hosts.c: unknown member c. Known members: b, w"},
 		"a host before it joins":          {text: "[fencing.hosts.c]\nagent = \"/a\"", facts: func(f *Facts) { f.Others = nil }},
 		"no agent":                        {text: "[fencing.hosts.b]\nagent = \"/a\"", wrong: [2]string{"fencing.hosts.b", "no such file"}, want: "W fencing.hosts.b: no such file"},
 		"no bridge":                       {text: "[bridges]\nlan = \"br0\"", wrong: [2]string{"bridges.lan", "no bridge"}, want: "W bridges.lan: no bridge"},
@@ -58,7 +58,7 @@ func TestJudge(t *testing.T) {
 		"a witness":                       {text: "-", facts: func(f *Facts) { f.Role = pki.RoleWitness }},
 		"a witness with a host's setting": {text: "[shutdown]\nguests = \"stay\"\n[bridges]\nlan = \"br0\"", facts: func(f *Facts) { f.Role = pki.RoleWitness }, wrong: [2]string{"bridges.lan", "no bridge"}, want: "W replication_address has no effect on a witness\nW [bridges]\nW [shutdown]"},
 		"people with guests' numbers":     {text: "[dataplane]\nfirst_user = 1000", facts: func(f *Facts) { f.Accounts = []string{"jane"} }, want: "W dataplane.first_user = 1000: jane"},
-		"two links on one cable":          {text: "-replication_addresses = [\"10.77.2.1\", \"10.77.2.9\"]", want: "W 10.77.2.1 and 10.77.2.9 are in the same network"},
+		"two links on one cable":          {text: "-replication_addresses = [\"10.77.2.1\", \"10.77.2.9\"]", want: "W 10.77.2.1 and 10.77.2.9 are in the same subnet and may be routed over"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			text := judged + c.text
@@ -164,7 +164,7 @@ func TestLook(t *testing.T) {
 	}
 	slices.Sort(got)
 	want := []string{
-		`bridges.lan .*no bridge "nobridge0" \(for "lan"\)`, "files.boot .*open is not a directory", "fencing.hosts.b .*chmod 600", "fencing.hosts.b .*locked is no program", "run_dir ",
+		`bridges.lan .*no bridge "nobridge0" \(for "lan"\)`, "files.boot .*open is not a directory", "fencing.hosts.b .*chmod 600", "fencing.hosts.b .*locked is not executable", "run_dir ",
 	}
 	if len(got) != len(want) || slices.ContainsFunc(want, func(w string) bool { return !slices.ContainsFunc(got, regexp.MustCompile(w).MatchString) }) {
 		t.Errorf("%q, want %q", got, want)

@@ -66,7 +66,7 @@ func Propose(hostname string, links []Link, w Wish) (*Proposal, error) {
 	p.Config.APIName, p.Config.APICertificateFile, p.Config.APIKeyFile = w.APIName, w.Certificate, w.Key
 	if !w.NoAPI {
 		p.Config.APIAddress = netip.AddrPortFrom(at, APIPort).String()
-		p.choose("console", "https://"+p.Config.PageAddress(), "pages and API, for users with a login")
+		p.choose("console", "https://"+p.Config.PageAddress(), "web console and API")
 	}
 	if !w.Witness {
 		if err := p.replication(links, at, w); err != nil {
@@ -91,13 +91,13 @@ func (p *Proposal) choose(what, value, why string) {
 }
 
 func (p *Proposal) name(hostname string, w Wish) error {
-	name, why := w.Name, "as you say"
+	name, why := w.Name, "as specified"
 	if name == "" {
 		name, _, _ = strings.Cut(strings.ToLower(hostname), ".")
-		why = "the machine's host name"
+		why = "the system host name"
 	}
 	if err := names.Machine(name); err != nil {
-		return fmt.Errorf("the name of this machine: %w; give another one with --name", err)
+		return fmt.Errorf("member name: %w; specify another one with --name", err)
 	}
 	p.Config.Name = name
 	p.choose("name", name, why)
@@ -111,12 +111,12 @@ func (p *Proposal) address(links []Link, w Wish) (netip.Addr, error) {
 		if err != nil {
 			return at, fmt.Errorf("--address: %w", err)
 		}
-		p.choose("address", at.String(), "as you say, of "+l.Name)
+		p.choose("address", at.String(), "as specified, on "+l.Name)
 		p.leased(l, at)
 		return at, nil
 	}
 	if at, l, err := own(links, w.From); err == nil {
-		p.choose("address", at.String(), "of "+l.Name+", which leads to the member that lets this machine in")
+		p.choose("address", at.String(), "on "+l.Name+", which has the route to the member being joined")
 		p.leased(l, at)
 		return at, nil
 	}
@@ -125,9 +125,9 @@ func (p *Proposal) address(links []Link, w Wish) (netip.Addr, error) {
 			if l.Outward != outward || len(l.Addresses) == 0 || !l.Up || !l.reaches() {
 				continue
 			}
-			why := "of " + l.Name
+			why := "on " + l.Name
 			if outward {
-				why += ", which leads to other networks"
+				why += ", which has the default route"
 			}
 			at := l.Addresses[0]
 			p.choose("address", at.String(), why)
@@ -135,7 +135,7 @@ func (p *Proposal) address(links []Link, w Wish) (netip.Addr, error) {
 			return at, nil
 		}
 	}
-	return netip.Addr{}, errors.New("this machine has no address that others can reach: give its network one, or name it with --address")
+	return netip.Addr{}, errors.New("no externally reachable address found: configure one, or specify it with --address")
 }
 
 // reaches says whether other machines can be behind an interface. A bridge that has an address and no cable is another program's, for its own
@@ -147,7 +147,7 @@ func (l Link) reaches() bool {
 // leased tells of an address that may change.
 func (p *Proposal) leased(l Link, at netip.Addr) {
 	if slices.Contains(l.Leased, at) {
-		p.Advice = append(p.Advice, fmt.Sprintf("%s was assigned to %s by the network (DHCP), and this machine is lost to the others once it gets another one: have it assigned for good there, or set it here.", at, l.Name))
+		p.Advice = append(p.Advice, fmt.Sprintf("%s was assigned to %s by DHCP. This member becomes unreachable if the address changes: reserve it in DHCP, or configure it statically.", at, l.Name))
 	}
 }
 
@@ -155,7 +155,7 @@ func (p *Proposal) leased(l Link, at netip.Addr) {
 func own(links []Link, text string) (netip.Addr, Link, error) {
 	at, err := netip.ParseAddr(text)
 	if err != nil {
-		return at, Link{}, fmt.Errorf("%q is no IP address", text)
+		return at, Link{}, fmt.Errorf("%q is not an IP address", text)
 	}
 	var all []string
 	for _, l := range links {
@@ -166,7 +166,7 @@ func own(links []Link, text string) (netip.Addr, Link, error) {
 			all = append(all, a.String())
 		}
 	}
-	return at, Link{}, fmt.Errorf("%s is no address of this machine; it has %s", at, strings.Join(all, ", "))
+	return at, Link{}, fmt.Errorf("%s is not a local address; available: %s", at, strings.Join(all, ", "))
 }
 
 // replication finds the links between the hosts: networks of their own, which lead nowhere else.
@@ -179,20 +179,20 @@ func (p *Proposal) replication(links []Link, cluster netip.Addr, w Wish) error {
 		}
 		addresses, at = append(addresses, a.String()), append(at, l.Name)
 	}
-	why := "as you say"
+	why := "as specified"
 	if len(addresses) == 0 {
 		for _, l := range between(links, cluster) {
 			addresses, at = append(addresses, l.Addresses[0].String()), append(at, l.Name)
 			p.leased(l, l.Addresses[0])
 		}
-		why = "a network of its own"
+		why = "a dedicated network"
 	}
 	if len(addresses) == 0 {
-		addresses, why = []string{cluster.String()}, "there is no network of its own for it"
-		p.Advice = append(p.Advice, "Guests' copies use the same network as everything else. A cable of its own between the hosts is faster, and goes on where a switch fails.")
+		addresses, why = []string{cluster.String()}, "no dedicated network found"
+		p.Advice = append(p.Advice, "Replication shares the network with all other traffic. A direct link between the hosts is faster and survives a switch failure.")
 		for _, l := range links {
 			if l.Bridge && !l.Outward && len(l.Ports) > 0 && len(l.Addresses) > 0 && l.Addresses[0] != cluster {
-				p.Advice = append(p.Advice, fmt.Sprintf("If %s leads to the other host, and no guest that you distrust is on it, copies can go there: --replication %s.", plain.Text(l.Name), l.Addresses[0]))
+				p.Advice = append(p.Advice, fmt.Sprintf("If %s reaches the other host and carries no untrusted guests, you can use it for replication: --replication %s.", plain.Text(l.Name), l.Addresses[0]))
 			}
 		}
 	}
@@ -203,9 +203,9 @@ func (p *Proposal) replication(links []Link, cluster netip.Addr, w Wish) error {
 		p.Config.ReplicationAddress = addresses[0]
 	} else {
 		p.Config.ReplicationAddresses = addresses
-		p.Advice = append(p.Advice, "There are several links between the hosts: the other host has to list its own in the same order.")
+		p.Advice = append(p.Advice, "There are several replication links: the other host must list them in the same order.")
 	}
-	p.choose("copies over", strings.Join(addresses, ", "), why)
+	p.choose("replication", strings.Join(addresses, ", "), why)
 	return nil
 }
 
@@ -246,7 +246,7 @@ func (l Link) forGuests() bool {
 // bridges maps the names that guests use. All hosts need the same names, and may have other bridges for them.
 func (p *Proposal) bridges(links []Link, w Wish) error {
 	p.Config.Bridges = map[string]string{}
-	why := "as you say"
+	why := "as specified"
 	for i, text := range w.Bridges {
 		name, bridge, named := strings.Cut(text, "=")
 		if !named {
@@ -256,7 +256,7 @@ func (p *Proposal) bridges(links []Link, w Wish) error {
 			}
 		}
 		if !slices.ContainsFunc(links, func(l Link) bool { return l.Bridge && l.Name == bridge }) {
-			return fmt.Errorf("--bridge %s: this machine has no bridge %q; %s", text, bridge, haveBridges(links))
+			return fmt.Errorf("--bridge %s: bridge %q not found; %s", text, bridge, haveBridges(links))
 		}
 		if _, twice := p.Config.Bridges[name]; twice {
 			return fmt.Errorf("--bridge %s: there are two bridges for %q", text, name)
@@ -275,7 +275,7 @@ func (p *Proposal) bridges(links []Link, w Wish) error {
 		if i == 0 && !taken {
 			name = guestNetwork
 		}
-		why := "a bridge without a cable"
+		why := "a bridge without an uplink"
 		if len(l.Ports) > 0 {
 			why = "the bridge with " + strings.Join(l.Ports, ", ")
 		}
@@ -284,7 +284,8 @@ func (p *Proposal) bridges(links []Link, w Wish) error {
 	}
 	if len(candidates) == 0 {
 		p.Config.Bridges = nil
-		p.Advice = append(p.Advice, "This machine has no bridge that leads out of it. A guest with a network card needs one on each of its hosts: installation.md in the manual, \"A bridge for guests\", says how to make it. Then add to the configuration: [bridges], "+guestNetwork+" = \"br0\".")
+		p.Advice = append(p.Advice, "This host has no bridge with an uplink. A guest with a NIC needs one on each of its hosts: see \"A bridge for guests\" in installation.md. "+
+			"Then add to the configuration: [bridges], "+guestNetwork+" = \"br0\".")
 	}
 	return nil
 }
@@ -308,7 +309,7 @@ func haveBridges(links []Link) string {
 		}
 	}
 	if len(all) == 0 {
-		return "it has none"
+		return "this host has no bridges"
 	}
-	return "it has " + strings.Join(all, ", ")
+	return "available: " + strings.Join(all, ", ")
 }

@@ -42,7 +42,7 @@ func TestPropose(t *testing.T) {
 			},
 		},
 		"another bridge has the name of the guests' network": {
-			host: "a", links: []Link{{Name: "lan", Bridge: true, Up: true}, br0}, advice: "same network",
+			host: "a", links: []Link{{Name: "lan", Bridge: true, Up: true}, br0}, advice: "shares the network",
 			want: config.Config{
 				Name: "a", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701", APIAddress: "10.0.0.5:7702",
 				ReplicationAddress: "10.0.0.5", Bridges: map[string]string{"br0": "br0", "lan": "lan"},
@@ -64,7 +64,7 @@ func TestPropose(t *testing.T) {
 			want: config.Config{Name: "w", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701"},
 		},
 		"an isolated site": {
-			host: "a", links: []Link{cable}, wish: Wish{NoAPI: true}, advice: "same network",
+			host: "a", links: []Link{cable}, wish: Wish{NoAPI: true}, advice: "shares the network",
 			want: config.Config{Name: "a", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", ReplicationAddress: "192.168.9.1"},
 		},
 		"as the operator says": {
@@ -86,9 +86,9 @@ func TestPropose(t *testing.T) {
 		},
 		"a name that can't be one": {host: "my_host", links: []Link{card}, err: "--name"},
 		"no network":               {host: "a", links: []Link{plainNIC, lo}, err: "--address"},
-		"somebody else's address":  {host: "a", links: []Link{card}, wish: Wish{Address: "10.0.0.6"}, err: "it has 10.0.0.5"},
+		"somebody else's address":  {host: "a", links: []Link{card}, wish: Wish{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
 		"no address":               {host: "a", links: []Link{card}, wish: Wish{Replication: []string{"eno1"}}, err: "--replication"},
-		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Wish{Bridges: []string{"eno1"}}, err: "it has br0"},
+		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Wish{Bridges: []string{"eno1"}}, err: "available: br0"},
 		"one network twice":        {host: "a", links: []Link{card, br0, dmz}, wish: Wish{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},
 	} {
 		t.Run(name, func(t *testing.T) {

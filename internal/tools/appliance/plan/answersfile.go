@@ -36,15 +36,15 @@ func Read(file []byte, m Machine) (Answers, error) {
 		}
 	}
 	if d, err := m.disk(a[Target]); err == nil && !d.isKnownAs(a[Target]) && !m.hasOnly(d) {
-		wrong = append(wrong, fmt.Errorf("%s: %s may be another disk at each start, and in each machine: name it by its serial number or WWN", Target, d.Name))
+		wrong = append(wrong, fmt.Errorf("%s: %s is not a stable disk name across boots and servers: use the serial number or WWN", Target, d.Name))
 	}
 	if !confirmed {
-		wrong = append(wrong, errors.New("all that is on the disk will be lost: confirm that with erase = true"))
+		wrong = append(wrong, errors.New("all data on the disk will be erased: confirm with erase = true"))
 	}
 	if hash := a[PasswordHash]; hash != "" && !passwordHash.MatchString(hash) {
-		wrong = append(wrong, fmt.Errorf("%s: give what `openssl passwd -6` or `mkpasswd` prints", PasswordHash))
+		wrong = append(wrong, fmt.Errorf("%s: expected a hash from `openssl passwd -6` or `mkpasswd`", PasswordHash))
 	} else if hash == "" && a[SSHKeys] == "" {
-		wrong = append(wrong, fmt.Errorf("nobody could log in: give %s, %s or both", PasswordHash, SSHKeys))
+		wrong = append(wrong, fmt.Errorf("login would be impossible: set %s, %s or both", PasswordHash, SSHKeys))
 	}
 	if len(wrong) > 0 {
 		return nil, errors.Join(wrong...)
@@ -59,13 +59,13 @@ func (m Machine) hasOnly(d Disk) bool {
 
 func decode(file []byte) (a Answers, confirmed bool, err error) {
 	if len(file) > FileMax {
-		return nil, false, fmt.Errorf("a file of answers has at most %d bytes", FileMax)
+		return nil, false, fmt.Errorf("the answer file is limited to %d bytes", FileMax)
 	}
 	var all map[string]any
 	if err := toml.Unmarshal(textfile.Decode(file), &all); err != nil {
 		if at, ok := errors.AsType[*toml.DecodeError](err); ok {
 			line, _ := at.Position()
-			return nil, false, fmt.Errorf("line %d: %w; a line is written as name = \"a\"", line, err)
+			return nil, false, fmt.Errorf("line %d: %w; expected the format name = \"a\"", line, err)
 		}
 		return nil, false, err
 	}
@@ -78,7 +78,7 @@ func decode(file []byte) (a Answers, confirmed bool, err error) {
 	a = Answers{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if !slices.Contains(known, key) {
-			return nil, false, fmt.Errorf("there is no key %q; there are %s, %s", plain.Short(key, shown), erase, strings.Join(known, ", "))
+			return nil, false, fmt.Errorf("unknown key %q; valid keys: %s, %s", plain.Short(key, shown), erase, strings.Join(known, ", "))
 		}
 		items, ok := all[key].([]any)
 		if !ok {
@@ -88,7 +88,7 @@ func decode(file []byte) (a Answers, confirmed bool, err error) {
 		for _, item := range items {
 			text, ok := item.(string)
 			if !ok {
-				return nil, false, fmt.Errorf("%s: put the answer in double quotes", key)
+				return nil, false, fmt.Errorf("%s: put the value in double quotes", key)
 			}
 			lines = append(lines, strings.TrimSpace(text))
 		}

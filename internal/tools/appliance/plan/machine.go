@@ -68,11 +68,11 @@ func (m Machine) disk(text string) (Disk, error) {
 	})
 	switch {
 	case len(found) == 0:
-		return Disk{}, fmt.Errorf("this machine has no disk %q", plain.Short(text, shown))
+		return Disk{}, fmt.Errorf("disk %q not found", plain.Short(text, shown))
 	case len(found) > 1: // volumes of one RAID controller may have its serial number
-		return Disk{}, fmt.Errorf("%q stands for both %s and %s: name the disk by what only it has", text, found[0].Name, found[1].Name)
+		return Disk{}, fmt.Errorf("%q matches both %s and %s: use a unique identifier", text, found[0].Name, found[1].Name)
 	case found[0].Unfit() != "":
-		return Disk{}, fmt.Errorf("%s %s: take another disk", found[0].Name, found[0].Unfit())
+		return Disk{}, fmt.Errorf("%s %s: choose another disk", found[0].Name, found[0].Unfit())
 	}
 	return found[0], nil
 }
@@ -88,7 +88,7 @@ func (m Machine) card(text string) (Card, error) {
 			return c, nil
 		}
 	}
-	return Card{}, fmt.Errorf("this machine has no network card %q", plain.Short(text, shown))
+	return Card{}, fmt.Errorf("NIC %q not found", plain.Short(text, shown))
 }
 
 // shown is how much of a wrong answer is repeated.

@@ -62,20 +62,20 @@ type Question struct {
 
 // Questions are all but root's password, in the order in which they are asked.
 var Questions = []Question{
-	{Role, "Is this machine a host or the witness", true, nil, checkRole},
-	{Name, "Its name", true, nil, checkName},
+	{Role, "Role (host or witness)", true, nil, checkRole},
+	{Name, "Member name", true, nil, checkName},
 	{Target, "Disk to install on", true, nil, checkDisk},
-	{MainCard, "Network card by which people and the other machines reach it", true, nil, checkCard},
-	{Address, "Its address there, as 10.0.0.5/24, or dhcp", true, nil, checkAddress},
+	{MainCard, "NIC for management and cluster traffic", true, nil, checkCard},
+	{Address, "Management address (such as 10.0.0.5/24, or dhcp)", true, nil, checkAddress},
 	{Gateway, "Gateway", false, Answers.static, checkGateway},
 	{DNS, "DNS servers", false, nil, checkDNS},
-	{GuestCard, "Another card for guests, if they are not to use that one", false, Answers.host, checkGuestCard},
-	{ReplicationCard, "Card with a cable to the other host", false, Answers.host, checkReplicationCard},
-	{ReplicationAddress, "Its address there, as 10.77.2.1/24", true, Answers.cable, checkReplicationAddress},
-	{TimeServers, "Time servers, in place of those of DHCP and Debian", false, nil, checkTimeServers},
-	{Proxy, "Proxy for updates, as http://proxy:3128", false, nil, checkProxy},
-	{KernelOptions, "Options for the kernel", false, nil, checkKernelOptions},
-	{SSHKeys, "Public key with which root logs in by ssh", false, nil, checkSSHKeys},
+	{GuestCard, "Separate NIC for guests (optional)", false, Answers.host, checkGuestCard},
+	{ReplicationCard, "NIC for the replication link to the other host", false, Answers.host, checkReplicationCard},
+	{ReplicationAddress, "Replication address (such as 10.77.2.1/24)", true, Answers.cable, checkReplicationAddress},
+	{TimeServers, "NTP servers (instead of the DHCP and Debian defaults)", false, nil, checkTimeServers},
+	{Proxy, "Proxy for updates (such as http://proxy:3128)", false, nil, checkProxy},
+	{KernelOptions, "Kernel options", false, nil, checkKernelOptions},
+	{SSHKeys, "SSH public key for root", false, nil, checkSSHKeys},
 }
 
 func (a Answers) host() bool   { return a[Role] == host }
@@ -100,13 +100,13 @@ func (q Question) Propose(m Machine) string {
 func (q Question) Check(text string, a Answers, m Machine) error {
 	switch {
 	case len(text) > answerMax:
-		return fmt.Errorf("an answer has at most %d bytes", answerMax)
+		return fmt.Errorf("a value is limited to %d bytes", answerMax)
 	case !q.Open(a) && text != "":
-		return errors.New("it has no effect beside the other answers: leave it out")
+		return errors.New("has no effect with the other settings: remove it")
 	case text != "":
 		return q.check(text, a, m)
 	case q.Open(a) && q.Needed:
-		return errors.New("this answer is needed")
+		return errors.New("a value is required")
 	}
 	return nil
 }
@@ -116,11 +116,13 @@ func words(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }
 
-func isNo(text, what string) error { return fmt.Errorf("%q is no %s", plain.Short(text, shown), what) }
+func isNo(text, what string) error {
+	return fmt.Errorf("%q is not a valid %s", plain.Short(text, shown), what)
+}
 
 func checkRole(text string, _ Answers, _ Machine) error {
 	if text != host && text != witness {
-		return isNo(text, "role: say host or witness")
+		return isNo(text, "role: use host or witness")
 	}
 	return nil
 }
@@ -129,7 +131,7 @@ var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 func checkName(text string, _ Answers, _ Machine) error {
 	if !hostName.MatchString(text) || text == "localhost" {
-		return isNo(text, "name for a machine: take small letters, digits and hyphens, without the domain")
+		return isNo(text, "member name: use lowercase letters, digits and hyphens, without the domain")
 	}
 	return names.Machine(text)
 }
@@ -159,7 +161,7 @@ func checkFreeCard(text string, a Answers, m Machine, before ...Key) error {
 	}
 	for _, key := range before {
 		if other, _ := m.card(a[key]); other == c {
-			return fmt.Errorf("%s has a use already: take another card, or none", c.Name)
+			return fmt.Errorf("%s is already in use: choose another NIC, or none", c.Name)
 		}
 	}
 	return nil
@@ -177,11 +179,11 @@ func checkAddress(text string, _ Answers, _ Machine) error {
 func ownAddress(text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	if err != nil || p.Bits() == 0 || p.IsSingleIP() || p.Addr().Is4In6() {
-		return p, isNo(text, "address with the length of its network, such as 10.0.0.5/24")
+		return p, isNo(text, "address with prefix length, such as 10.0.0.5/24")
 	}
 	edge := p.Addr().Is4() && p.Bits() < 31 && (p == p.Masked() || !p.Contains(p.Addr().Next()))
 	if edge || !p.Addr().IsGlobalUnicast() {
-		return p, isNo(text, "address that a machine can have")
+		return p, isNo(text, "host address")
 	}
 	return p, nil
 }
@@ -194,7 +196,7 @@ func checkGateway(text string, a Answers, _ Machine) error {
 	}
 	router := at.Is6() && own.Addr().Is6() && at.IsLinkLocalUnicast()
 	if at == own.Addr() || !own.Contains(at) && !router {
-		return fmt.Errorf("%s is not another machine of the network %s", at, own.Masked())
+		return fmt.Errorf("%s is not another address in the subnet %s", at, own.Masked())
 	}
 	return nil
 }
@@ -205,7 +207,7 @@ func checkReplicationAddress(text string, a Answers, _ Machine) error {
 		return err
 	}
 	if own, err := ownAddress(a[Address]); err == nil && own.Overlaps(p) {
-		return fmt.Errorf("%s is in the network of the first card: the cable needs a network of its own", p)
+		return fmt.Errorf("%s is in the management subnet: the replication link needs its own subnet", p)
 	}
 	return nil
 }
@@ -224,7 +226,7 @@ var serverName = regexp.MustCompile(`^[A-Za-z0-9:][A-Za-z0-9.:-]{0,252}$`)
 func checkTimeServers(text string, _ Answers, _ Machine) error {
 	for _, w := range words(text) {
 		if !serverName.MatchString(w) {
-			return isNo(w, "name or address of a server")
+			return isNo(w, "server name or address")
 		}
 	}
 	return nil
@@ -233,10 +235,10 @@ func checkTimeServers(text string, _ Answers, _ Machine) error {
 func checkProxy(text string, _ Answers, _ Machine) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !serverName.MatchString(u.Hostname()) || strings.ContainsAny(text, "\"\\ ") {
-		return errors.New("a proxy is written as http://proxy:3128") // the answer may have a password
+		return errors.New("expected a proxy URL such as http://proxy:3128") // the answer may have a password
 	}
 	if u.User != nil {
-		return errors.New("a proxy's password would be shown on the screen: add it to " + proxyFile + " afterwards")
+		return errors.New("the proxy password would be displayed: add it to " + proxyFile + " after installation")
 	}
 	return nil
 }
@@ -247,11 +249,11 @@ var kernelOption = regexp.MustCompile(`^[A-Za-z0-9_.,:=/@+-]+$`)
 func checkKernelOptions(text string, _ Answers, _ Machine) error {
 	const most = 1024 // half of what the kernel takes
 	if len(text) > most {
-		return fmt.Errorf("the options have at most %d bytes", most)
+		return fmt.Errorf("the options are limited to %d bytes", most)
 	}
 	for _, w := range strings.Fields(text) {
 		if !kernelOption.MatchString(w) {
-			return isNo(w, "option that can be passed on: it may have letters, digits and _.,:=/@+-")
+			return isNo(w, "kernel option: use letters, digits and _.,:=/@+-")
 		}
 	}
 	return nil
@@ -260,7 +262,7 @@ func checkKernelOptions(text string, _ Answers, _ Machine) error {
 func checkSSHKeys(text string, _ Answers, _ Machine) error {
 	for line := range strings.Lines(text) {
 		if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err != nil {
-			return errors.New("a public key is one line, as in id_ed25519.pub") // the answer may be a private one
+			return errors.New("the public key must be one line, as in id_ed25519.pub") // the answer may be a private one
 		}
 	}
 	return nil
@@ -271,7 +273,7 @@ func CheckPassword(text string) error {
 	const least, most = 12, 256
 	// Other characters are on other keys at the console than in a terminal of ssh, or on none.
 	if len(text) < least || len(text) > most || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return fmt.Errorf("the password has %d to %d characters of a US keyboard", least, most)
+		return fmt.Errorf("the password must be %d to %d characters from a US keyboard", least, most)
 	}
 	return nil
 }

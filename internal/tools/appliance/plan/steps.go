@@ -58,7 +58,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	}
 	efi, system, state := d.partition(1), d.partition(2), d.partition(3)
 
-	add("Making the file systems",
+	add("Creating file systems",
 		given(partitions(d.Bytes), run("sfdisk", "--quiet", "--lock", "--wipe", "always", "--wipe-partitions", "always", "/dev/"+d.Name)),
 		run(Settle...),
 		run("mkfs.vfat", "-F", "32", "-i", id.efi(), efi),
@@ -70,7 +70,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	for _, f := range files(a, m, id) {
 		written = append(written, Step{File: &f})
 	}
-	add("Writing its settings", written...)
+	add("Writing the configuration", written...)
 	logins := []Step{
 		run("mount", "--mkdir", "-t", "vfat", efi, Root+"/boot/efi"),
 		run("mount", "--bind", "/dev", Root+"/dev"),
@@ -83,7 +83,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	} else if a[PasswordHash] != "" {
 		logins = append(logins, given("root:"+a[PasswordHash]+"\n", inside("chpasswd", "--encrypted")))
 	}
-	add("Making its keys", logins...)
+	add("Generating keys", logins...)
 	// Some firmware forgets its boot entries, or has no room for one more. It finds the copy in the place for removable media.
 	grub := inside("grub-install", "--target=x86_64-efi", "--uefi-secure-boot", "--force-extra-removable").Command
 	add("Installing the boot loader",

@@ -2,14 +2,14 @@ package facts
 
 // The areas, as people find them in a report.
 const (
-	AreaMachine   = "Machine and kernel"
+	AreaMachine   = "System and kernel"
 	AreaKVM       = "KVM"
-	AreaProcessor = "Processor"
+	AreaProcessor = "CPU"
 	AreaMemory    = "Memory"
 	AreaClock     = "Clock"
 	AreaDisks     = "Disks"
 	AreaNetwork   = "Network"
 	AreaPower     = "Watchdog and fencing"
 	AreaLimits    = "Limits"
-	AreaGuests    = "Guests of our own"
+	AreaGuests    = "Test guests"
 )

@@ -64,11 +64,11 @@ func (c Clock) source() report.Check {
 	case c.Source == "tsc", c.Hypervisor != "" && (c.Source == "kvm-clock" || strings.HasPrefix(c.Source, "hyperv")):
 		return askSource.Passed(c.Source)
 	case slices.Contains(c.Sources, "tsc"):
-		return askSource.Warning(c.Source+", though the time stamp counter can be used: every look at the clock costs guests a microsecond and more",
-			"Remove clocksource= from the kernel's command line, and boot again.")
+		return askSource.Warning(c.Source+", although the TSC is usable: each clock read costs guests a microsecond or more",
+			"Remove clocksource= from the kernel command line and reboot.")
 	}
-	return askSource.Warning(c.Source+": the kernel does not trust the time stamp counter, so guests have no fast clock, and theirs may differ a little between their processors",
-		"Look for the reason in the kernel's log (dmesg | grep -i tsc). Often a firmware update helps; tsc=reliable on the kernel's command line only where the counters are known to be good.")
+	return askSource.Warning(c.Source+": the kernel considers the TSC unstable, so guests have no fast clock, and time may differ slightly between vCPUs",
+		"Check the kernel log (dmesg | grep -i tsc). A firmware update often helps. Use the kernel option tsc=reliable only if the counters are known to be stable.")
 }
 
 func (c Clock) counter() report.Check {
@@ -77,26 +77,26 @@ func (c Clock) counter() report.Check {
 		seen += fmt.Sprintf(", %.3f MHz", float64(c.CounterKHz)/1000)
 	}
 	if !c.Constant && c.Hypervisor != "" {
-		return askCounter.Skipped("that of a virtual machine is its host's")
+		return askCounter.Skipped("in a virtual machine, this depends on the underlying host")
 	}
 	if !c.Constant {
-		return askCounter.Warning("its rate changes with the processor's power states, so guests that use it measure time wrongly",
-			"Give guests no other clock source than kvm-clock, or use a processor of the last fifteen years.")
+		return askCounter.Warning("its frequency varies with CPU power states, so guests that use it keep time incorrectly",
+			"Use only kvm-clock as the clock source in guests, or use a CPU from the last fifteen years.")
 	}
 	if c.CounterKHz == 0 {
 		return askCounter.Passed(seen)
 	}
 	if c.Scales {
-		return askCounter.Passed(seen + "; guests can have another rate")
+		return askCounter.Passed(seen + "; TSC scaling is supported")
 	}
-	return askCounter.Passed(seen + "; guests can't have another rate, so both hosts of a pair need the same")
+	return askCounter.Passed(seen + "; TSC scaling is not supported, so both hosts of a pair need the same frequency")
 }
 
 func (c Clock) time() report.Check {
-	const advice = "Set the clock, have it kept by an NTP client (Debian: apt install chrony), and start the daemon anew."
+	const advice = "Set the clock, install an NTP client (Debian: apt install chrony), and restart the daemon."
 	now := c.Now.UTC().Format(time.DateTime + " UTC")
 	if c.Now.Before(c.NotBefore) {
-		return askTime.Failed(fmt.Sprintf("%s, which can't be: %s, at %s. The others' certificates are not valid to this host",
+		return askTime.Failed(fmt.Sprintf("%s, which must be wrong: %s, at %s. This host will reject other members' certificates",
 			now, c.Because, c.NotBefore.UTC().Format(time.DateTime+" UTC")), advice)
 	}
 	if c.Hardware.IsZero() {
@@ -105,14 +105,14 @@ func (c Clock) time() report.Check {
 	off := c.Now.Sub(c.Hardware)
 	switch {
 	case off.Abs() <= hardwareOff:
-		return askTime.Passed(now + "; the machine's own clock agrees")
+		return askTime.Passed(now + "; the hardware clock agrees")
 	case off.Abs() < 15*time.Hour && nearQuarter(off):
-		return askTime.Passed(now + "; the machine's own clock keeps local time")
+		return askTime.Passed(now + "; the hardware clock uses local time")
 	case c.Synchronized:
-		return askTime.Warning(fmt.Sprintf("%s; the machine's own clock is %v off, and would be believed after a power cut until the network is there", now, off.Abs().Round(time.Second)),
-			"As root: hwclock --systohc. Where it goes wrong again, replace the battery on the mainboard.")
+		return askTime.Warning(fmt.Sprintf("%s; the hardware clock is off by %v, and would be used after a power failure until the network is up", now, off.Abs().Round(time.Second)),
+			"As root: hwclock --systohc. If the problem recurs, replace the mainboard battery.")
 	}
-	return askTime.Failed(fmt.Sprintf("%s; the machine's own clock says %s, and nobody keeps either", now, c.Hardware.UTC().Format(time.DateTime+" UTC")), advice)
+	return askTime.Failed(fmt.Sprintf("%s; the hardware clock shows %s, and neither clock is synchronized", now, c.Hardware.UTC().Format(time.DateTime+" UTC")), advice)
 }
 
 // nearQuarter says whether a difference is one between time zones.
@@ -121,14 +121,14 @@ func nearQuarter(d time.Duration) bool {
 }
 
 func (c Clock) sync() report.Check {
-	const advice = "Install an NTP client (Debian: apt install chrony), and name time servers that this host reaches; both hosts of a pair and the witness should use the same."
+	const advice = "Install an NTP client (Debian: apt install chrony) and configure reachable time servers. Use the same servers on both hosts and the witness."
 	switch {
 	case !c.Synchronized:
-		return askSync.Failed("nobody keeps this clock right: the times in the hosts' event logs can't be compared, and certificates are refused when it is too far off", advice)
+		return askSync.Failed("the clock is not synchronized: event log times cannot be compared between hosts, and certificates are rejected if it drifts too far", advice)
 	case c.ErrorMax > syncOff:
-		return askSync.Warning(fmt.Sprintf("it may be wrong by %v", c.ErrorMax.Round(100*time.Millisecond)), "Look whether the time servers answer (chronyc sources, or timedatectl timesync-status).")
+		return askSync.Warning(fmt.Sprintf("it may be off by %v", c.ErrorMax.Round(100*time.Millisecond)), "Check that the time servers respond (chronyc sources, or timedatectl timesync-status).")
 	}
-	return askSync.Passed(fmt.Sprintf("kept; wrong by %v at most", c.ErrorMax.Round(100*time.Microsecond)))
+	return askSync.Passed(fmt.Sprintf("synchronized; maximum error %v", c.ErrorMax.Round(100*time.Microsecond)))
 }
 
 func (c Clock) rate() report.Check {
@@ -137,11 +137,11 @@ func (c Clock) rate() report.Check {
 		direction = "fast"
 	}
 	off := math.Abs(c.CorrectionPPM)
-	seen := fmt.Sprintf("%.1f ppm %s by itself, which is corrected", off, direction)
-	const advice = "The kernel has taken the wrong rate for the time stamp counter: update firmware and kernel. Guests measure time with the same error."
+	seen := fmt.Sprintf("%.1f ppm %s, which is corrected", off, direction)
+	const advice = "The kernel miscalibrated the TSC frequency: update the firmware and kernel. Guest clocks have the same error."
 	switch {
 	case off > rateBadPPM:
-		return askRate.Failed(seen+" as far as that goes: the clock drifts all the same", advice)
+		return askRate.Failed(seen+" only up to the limit: the clock still drifts", advice)
 	case off > ratePPM:
 		return askRate.Warning(seen, advice)
 	}

@@ -23,17 +23,17 @@ func TestClock(t *testing.T) {
 		want []answer
 	}{
 		{"a server with chrony", good, nil},
-		{"an unstable counter", with(func(c *Clock) { c.Source, c.Sources = "hpet", []string{"hpet", "acpi_pm"} }), []answer{{"warning clock.source", "does not trust"}}},
+		{"an unstable counter", with(func(c *Clock) { c.Source, c.Sources = "hpet", []string{"hpet", "acpi_pm"} }), []answer{{"warning clock.source", "considers the TSC unstable"}}},
 		{"clocksource=hpet", with(func(c *Clock) { c.Source = "hpet" }), []answer{{"warning clock.source", "Remove clocksource="}}},
 		{"a virtual machine", with(func(c *Clock) {
 			c.Source, c.Sources, c.Hypervisor, c.Constant = "kvm-clock", []string{"kvm-clock", "tsc"}, "KVM", false
 		}),
-			[]answer{{"skipped clock.counter", "its host's"}}},
+			[]answer{{"skipped clock.counter", "underlying host"}}},
 		{"an old processor", with(func(c *Clock) { c.Constant = false }), []answer{{"warning clock.counter", "power states"}}},
 		{"nobody keeps it", with(func(c *Clock) { c.Synchronized = false }), []answer{{"failed clock.synchronized", "chrony"}}},
 		{"far from its servers", with(func(c *Clock) { c.ErrorMax = 4 * time.Second }), []answer{{"warning clock.synchronized", "4s"}}},
 		{"a wrong rate", with(func(c *Clock) { c.CorrectionPPM = 212 }), []answer{{"warning clock.rate", "212.0 ppm slow"}}},
-		{"a rate that can't be corrected", with(func(c *Clock) { c.CorrectionPPM = -500 }), []answer{{"failed clock.rate", "drifts all the same"}}},
+		{"a rate that can't be corrected", with(func(c *Clock) { c.CorrectionPPM = -500 }), []answer{{"failed clock.rate", "still drifts"}}},
 		{"an empty battery", with(func(c *Clock) { c.Now, c.Hardware = now.AddDate(-6, 0, 0), time.Time{}; c.Synchronized = false }),
 			[]answer{{"failed clock.time", "certificate was issued later"}, {"failed clock.synchronized", ""}}},
 		{"an hour and some off", with(func(c *Clock) { c.Hardware, c.Synchronized = now.Add(-72*time.Minute), false }),

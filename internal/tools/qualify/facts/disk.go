@@ -67,17 +67,17 @@ const (
 // Checks judges it.
 func (d Disk) Checks() []report.Check {
 	if d.Problem != "" {
-		return []report.Check{d.question("flush", "Flushes to").NotDone("it can't be written: "+d.Problem, "Run pollux qualify as root; mount the file system writable.")}
+		return []report.Check{d.question("flush", "Flush latency of").NotDone("not writable: "+d.Problem, "Run pollux qualify as root; mount the file system writable.")}
 	}
 	if slices.Contains(inMemory, d.FileSystem) {
-		return []report.Check{d.question("durable", "What is flushed stays in").Failed(
-			fmt.Sprintf("it lies in memory (%s) and is gone after a power cut", d.FileSystem), "Give "+d.For+" a directory on a disk.")}
+		return []report.Check{d.question("durable", "Durability of").Failed(
+			fmt.Sprintf("it is in memory (%s) and does not survive a power failure", d.FileSystem), "Use a directory on a disk for "+d.For+".")}
 	}
 	checks := []report.Check{d.flush(), d.honest(), d.room()}
 	for _, v := range d.Devices {
 		if v.Degraded > 0 {
-			checks = append(checks, d.question("array", "Array under").Warning(fmt.Sprintf("%s lacks %s", v.Name, plain.Count(v.Degraded, "disk")),
-				"Replace the disk and add the new one (mdadm --add), before the next one fails."))
+			checks = append(checks, d.question("array", "RAID array for").Warning(fmt.Sprintf("%s is missing %s", v.Name, plain.Count(v.Degraded, "disk")),
+				"Replace the disk and add the new one (mdadm --add) before another one fails."))
 		}
 	}
 	return checks
@@ -87,15 +87,14 @@ func (d Disk) Checks() []report.Check {
 var inMemory = []string{"tmpfs", "ramfs", "rootfs"}
 
 func (d Disk) flush() report.Check {
-	ask := d.question("flush", "Flushes to")
+	ask := d.question("flush", "Flush latency of")
 	if len(d.Appends) == 0 {
-		return ask.NotDone("none came to an end", "Find what keeps the disk busy (iostat -x 1), then qualify again.")
+		return ask.NotDone("none completed", "Find the source of the disk load (iostat -x 1), then qualify again.")
 	}
 	median, tail := quantile(d.Appends, 0.5), quantile(d.Appends, 0.99)
-	figure := flushFigure("a write at a file's end until it is durable", d.Appends)
-	const advice = "Put the directory on an SSD with power-loss protection, and look what else uses the disk (iostat -x 1). " +
-		"Every decision of the cluster, takeovers among them, waits for such a write."
-	seen := fmt.Sprintf("%s, 1 in 100 takes %s", duration(median), duration(tail))
+	figure := flushFigure("durable append", d.Appends)
+	const advice = "Put the directory on an SSD with power-loss protection, and check for other disk load (iostat -x 1). Every cluster decision, including failover, waits for such a write."
+	seen := fmt.Sprintf("%s, 99th percentile %s", duration(median), duration(tail))
 	if n := len(d.Appends); n < 100 {
 		seen = fmt.Sprintf("%s, the slowest of %d took %s", duration(median), n, duration(tail))
 	}
@@ -111,7 +110,7 @@ func (d Disk) flush() report.Check {
 	default:
 		c = ask.Passed(seen)
 	}
-	return c.With(figure, flushFigure("a write over an old block until it is durable", d.Rewrites))
+	return c.With(figure, flushFigure("durable overwrite", d.Rewrites))
 }
 
 func flushFigure(name string, samples []time.Duration) report.Figure {
@@ -137,14 +136,14 @@ func (d Disk) names() string {
 }
 
 func (d Disk) honest() report.Check {
-	ask := d.question("durable", "What is flushed stays in")
+	ask := d.question("durable", "Durability of")
 	rotational, virtual := len(d.Devices) > 0, false
 	for _, v := range d.Devices {
 		rotational = rotational && v.Rotational
 		virtual = virtual || v.Virtual
 		if v.SaysWriteBack && !v.WriteBack {
-			return ask.Failed(fmt.Sprintf("%s has a volatile write cache that the kernel was told not to flush: a power cut loses what guests were told is durable", v),
-				fmt.Sprintf("As root: `echo write back > %s`, and remove whatever sets it otherwise at boot.", plain.Shell("/sys/block/"+v.Name+"/queue/write_cache")))
+			return ask.Failed(fmt.Sprintf("%s has a volatile write cache, and flushing is disabled: a power failure loses acknowledged guest writes", v),
+				fmt.Sprintf("As root: `echo write back > %s`, and remove any boot setting that overrides it.", plain.Shell("/sys/block/"+v.Name+"/queue/write_cache")))
 		}
 	}
 	where := cmp.Or(d.FileSystem, "an unknown file system") // as in a chroot, where the kernel lists no mounts
@@ -154,32 +153,32 @@ func (d Disk) honest() report.Check {
 	median := quantile(d.Rewrites, 0.5)
 	switch {
 	case slices.ContainsFunc(d.Options, func(o string) bool { return o == "nobarrier" || o == "barrier=0" }):
-		return ask.Failed(where+" is mounted with nobarrier: a power cut loses what guests were told is durable", "Remove the option from /etc/fstab, and mount it again.")
+		return ask.Failed(where+" is mounted with nobarrier: a power failure loses acknowledged guest writes", "Remove the option from /etc/fstab and remount.")
 	case len(d.Rewrites) == 0:
-		return ask.NotDone("no flush came to an end", "Find what keeps the disk busy, then qualify again.")
+		return ask.NotDone("no flush completed", "Find the source of the disk load, then qualify again.")
 	case median < commandLeast:
-		return ask.Failed(fmt.Sprintf("%s: a flush takes %s, less than any device needs; it is not carried out", where, duration(median)),
-			"Look for whatever swallows flushes: an option of the file system (ZFS: sync=disabled), a preloaded library, a virtual disk with an unsafe cache.")
+		return ask.Failed(fmt.Sprintf("%s: a flush takes %s, which is too fast for any device; flushes are being ignored", where, duration(median)),
+			"Find what discards flushes: a file system option (ZFS: sync=disabled), a preloaded library, or a virtual disk with unsafe caching.")
 	case virtual:
-		return ask.Passed(fmt.Sprintf("%s: flushes are given to a virtual disk; what it does with them its host knows", where))
+		return ask.Passed(fmt.Sprintf("%s: flushes go to a virtual disk; durability depends on the underlying host", where))
 	case rotational && median < turnLeast:
-		return ask.Warning(fmt.Sprintf("%s: a flush takes %s, less than a turn of the disk; a cache answers it", where, duration(median)),
-			"Make sure that it is a RAID controller's cache with a battery or flash behind it, that the controller reports a dead battery, and that the disks' own caches are off.")
+		return ask.Warning(fmt.Sprintf("%s: a flush takes %s, less than one disk rotation; a cache acknowledges it", where, duration(median)),
+			"Verify that this is a battery- or flash-backed RAID controller cache, that the controller reports battery failure, and that the disks' own caches are disabled.")
 	}
-	return ask.Passed(where + ": flushes take as long as the device may need for them. Whether it keeps its word only a power cut shows")
+	return ask.Passed(where + ": flush latency is plausible for this device. Only a power-cut test can prove durability")
 }
 
 func (d Disk) room() report.Check {
-	ask := d.question("room", "Room in")
-	seen := fmt.Sprintf("%s of %s are free", plain.Size(d.FreeBytes), plain.Size(d.TotalBytes))
-	const advice = "Make room, or move the directory to a larger disk: where it is full changes are refused and guests whose disks grow fail over."
+	ask := d.question("room", "Free space in")
+	seen := fmt.Sprintf("%s of %s free", plain.Size(d.FreeBytes), plain.Size(d.TotalBytes))
+	const advice = "Free up disk space, or move the directory to a larger disk. When it is full, changes are refused and guests with growing disks fail over."
 	switch {
 	case d.FreeBytes < roomLeast:
 		return ask.Failed(seen, advice)
 	case d.FreeBytes < roomGood:
 		return ask.Warning(seen, advice)
 	case !d.Holes:
-		return ask.Warning(fmt.Sprintf("%s; %s can't give back the room of what guests delete", seen, d.FileSystem), "Use ext4 or XFS.")
+		return ask.Warning(fmt.Sprintf("%s; %s cannot reclaim space that guests discard", seen, d.FileSystem), "Use ext4 or XFS.")
 	}
 	return ask.Passed(seen)
 }

@@ -39,7 +39,7 @@ func TestDisk(t *testing.T) {
 		{"a single disk", with(func(d *Disk) {
 			d.Devices, d.Appends, d.Rewrites = disks, took(24*time.Millisecond), took(8*time.Millisecond)
 		}),
-			[]answer{{"warning disk.flush", "slow: 24ms, 1 in 100 takes 96ms"}}},
+			[]answer{{"warning disk.flush", "slow: 24ms, 99th percentile 96ms"}}},
 		{"a USB stick", with(func(d *Disk) {
 			d.Devices, d.Appends, d.Rewrites = disks, took(300*time.Millisecond), took(150*time.Millisecond)
 		}),
@@ -50,12 +50,12 @@ func TestDisk(t *testing.T) {
 		{"nobarrier", with(func(d *Disk) { d.Options = append(d.Options, "nobarrier") }), []answer{{"failed disk.durable", "nobarrier"}}},
 		{"a cache that is not flushed", with(func(d *Disk) { d.Devices = []Device{{Name: "sdb", SaysWriteBack: true}} }), []answer{{"failed disk.durable", "/sys/block/sdb/queue/write_cache"}}},
 		{"a virtual disk", with(func(d *Disk) { d.Devices = []Device{{Name: "vda", Virtual: true, Rotational: true, WriteBack: true}} }), nil},
-		{"in memory", with(func(d *Disk) { d.FileSystem, d.Devices = "tmpfs", nil }), []answer{{"failed disk.durable", "gone after a power cut"}}},
+		{"in memory", with(func(d *Disk) { d.FileSystem, d.Devices = "tmpfs", nil }), []answer{{"failed disk.durable", "does not survive a power failure"}}},
 		{"nearly full", with(func(d *Disk) { d.FreeBytes = 3 << 30 }), []answer{{"warning disk.room", "3 GiB of 900 GiB"}}},
 		{"full", with(func(d *Disk) { d.FreeBytes = 100 << 20 }), []answer{{"failed disk.room", "100 MiB"}}},
-		{"no holes", with(func(d *Disk) { d.FileSystem, d.Holes = "nfs4", false }), []answer{{"warning disk.room", "nfs4 can't give back"}}},
+		{"no holes", with(func(d *Disk) { d.FileSystem, d.Holes = "nfs4", false }), []answer{{"warning disk.room", "nfs4 cannot reclaim space that"}}},
 		{"an array without one of its disks", with(func(d *Disk) { d.Devices = append(d.Devices, Device{Name: "md0", Degraded: 1, Virtual: true}) }),
-			[]answer{{"warning disk.array", "md0 lacks 1 disk"}}},
+			[]answer{{"warning disk.array", "md0 is missing 1 disk"}}},
 		{"not writable", Disk{Dir: "/var/lib", Problem: "permission denied"}, []answer{{"open disk.flush", "as root"}}},
 		{"hangs", with(func(d *Disk) { d.Appends, d.Rewrites = nil, nil }), []answer{{"open disk.flush", "iostat"}, {"open disk.durable", ""}}},
 	} {

@@ -12,9 +12,9 @@ import (
 
 // AskGuest is whether a guest with so many processors runs correctly; 0: any guest.
 func AskGuest(cpus int) report.Question {
-	title := "Guests run"
+	title := "Guest execution"
 	if cpus > 0 {
-		title = "Guest with " + plain.Count(cpus, "processor")
+		title = "Guest with " + plain.Count(cpus, "vCPU")
 	}
 	return report.Question{ID: "guests.run", Area: AreaGuests, Title: title}
 }
@@ -34,11 +34,12 @@ func Guest(r selftest.Result) report.Check {
 	switch {
 	case failures != nil:
 		return ask.Failed(strings.Join(failures, "; "),
-			"Trust this host with no guest. Update firmware, microcode and kernel, and test the memory (memtest86+). If it stays send this report and the output of `pollux qualify --profile`.")
+			"Do not run guests on this host. Update the firmware, microcode and kernel, and test the memory (memtest86+). "+
+				"If the problem persists, send this report and the output of `pollux qualify --profile`.")
 	case r.Moves == 0:
-		return ask.NotDone("it has not come as far as being moved into a new machine", "Give it more time (--run-for), and the machine less to do.")
+		return ask.NotDone("the test ended before the guest was moved into a new VM", "Allow more time (--run-for), and reduce the load on the host.")
 	}
-	seen := fmt.Sprintf("in %v captured %s and moved %s into a new machine, and nothing was wrong", r.Elapsed.Round(time.Second), plain.Count(r.Pauses, "time"), plain.Count(r.Moves, "time"))
+	seen := fmt.Sprintf("in %v: captured %s and moved %s into a new VM without errors", r.Elapsed.Round(time.Second), plain.Count(r.Pauses, "time"), plain.Count(r.Moves, "time"))
 	if skipped != nil {
 		seen += "; not checked: " + strings.Join(skipped, ", ")
 	}
@@ -47,14 +48,14 @@ func Guest(r selftest.Result) report.Check {
 
 // AskPause and AskThroughput are about what protection costs.
 var (
-	AskPause      = report.Question{ID: "guests.pause", Area: AreaGuests, Title: "Pause of a checkpoint"}
-	AskThroughput = report.Question{ID: "guests.throughput", Area: AreaGuests, Title: "Speed of a protected guest"}
+	AskPause      = report.Question{ID: "guests.pause", Area: AreaGuests, Title: "Checkpoint pause"}
+	AskThroughput = report.Question{ID: "guests.throughput", Area: AreaGuests, Title: "Protected guest throughput"}
 )
 
 // Pause judges what a checkpoint's pause takes, beside what it can't do without.
 func Pause(figures []report.Figure) report.Check {
-	const advice = "Look what else runs here. Set the processors' frequency governor to performance (cpupower frequency-set -g performance), and the firmware's power profile likewise."
-	return measured(AskPause, figures, "as short as copying and saving allow", "longer than copying and saving allow: something holds the guest up", advice)
+	const advice = "Check for other load on this host. Set the CPU frequency governor (cpupower frequency-set -g performance) and the firmware power profile to performance."
+	return measured(AskPause, figures, "close to the time needed to copy pages and save state", "longer than needed to copy pages and save state: something is delaying the guest", advice)
 }
 
 // EnoughProcessors is how many it takes for a guest, its replica and the daemons of both hosts side by side. With fewer their
@@ -63,13 +64,13 @@ const EnoughProcessors = 4
 
 // Throughput judges how fast a guest is whose pair lives on this one machine, beside the same guest alone.
 func Throughput(figures []report.Figure) report.Check {
-	return measured(AskThroughput, figures, "beside the same guest alone", "slower than promised, beside the same guest alone",
-		"Look what else runs here. What counts is a pair on two hosts: pollux qualify --with HOST.")
+	return measured(AskThroughput, figures, "compared with the same guest running solo", "below target, compared with the same guest running solo",
+		"Check for other load on this host. The decisive test uses two hosts: pollux qualify --with HOST.")
 }
 
 func measured(ask report.Question, figures []report.Figure, good, bad, advice string) report.Check {
 	if len(figures) == 0 {
-		return ask.NotDone("nothing could be measured", "Run it again when the machine has less to do.")
+		return ask.NotDone("nothing could be measured", "Run it again when the host is less busy.")
 	}
 	for _, f := range figures {
 		if !f.Reached() {

@@ -16,7 +16,7 @@ func TestGuest(t *testing.T) {
 	bad.Checks = []selftest.Check{{Name: "interrupts", Title: "interrupts between vCPUs", Count: 5000, Failures: []string{"vCPU 1 has lost one"}}}
 	short := good
 	short.Moves = 0
-	expect(t, "good", []report.Check{Guest(good)}, answer{"passed guests.run", "captured 900 times and moved 112 times into a new machine, and nothing was wrong; not checked: AVX-512 registers"})
+	expect(t, "good", []report.Check{Guest(good)}, answer{"passed guests.run", "captured 900 times and moved 112 times into a new VM without errors; not checked: AVX-512 registers"})
 	expect(t, "bad", []report.Check{Guest(bad)}, answer{"failed guests.run", "vCPU 1 has lost one"})
 	expect(t, "never moved", []report.Check{Guest(short)}, answer{"open guests.run", "--run-for"})
 }

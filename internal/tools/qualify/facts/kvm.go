@@ -41,7 +41,7 @@ const (
 var (
 	askKVM          = report.Question{ID: "kvm.device", Area: AreaKVM, Title: "/dev/kvm"}
 	askCapabilities = report.Question{ID: "kvm.capabilities", Area: AreaKVM, Title: "Capabilities"}
-	askPaging       = report.Question{ID: "kvm.paging", Area: AreaKVM, Title: "Page tables in hardware"}
+	askPaging       = report.Question{ID: "kvm.paging", Area: AreaKVM, Title: "Nested paging (EPT/NPT)"}
 )
 
 // Works says whether machines can be made.
@@ -72,36 +72,36 @@ func (k KVM) firmwareName() string {
 func (k KVM) device() report.Check {
 	switch k.State {
 	case KVMWorks:
-		seen := "it can be opened"
+		seen := "accessible"
 		if k.Module != "" {
 			seen += "; module " + k.Module
 		}
 		return askKVM.Passed(seen)
 	case KVMForbidden:
-		return askKVM.NotDone("this user may not open it", "Run pollux qualify as root, as the daemon does.")
+		return askKVM.NotDone("permission denied for this user", "Run pollux qualify as root, as the daemon does.")
 	case KVMBusy:
-		return askKVM.Failed("another hypervisor holds the processor's virtualization", "Stop VirtualBox, VMware or whatever else runs virtual machines here, unload its modules, and don't have it started again.")
+		return askKVM.Failed("another hypervisor is using hardware virtualization", "Stop and disable VirtualBox, VMware or any other hypervisor, and unload its modules.")
 	case KVMFails:
-		return askKVM.Failed("KVM does not work: "+k.Detail, "Look for messages of kvm in the kernel's log (dmesg | grep -i kvm).")
+		return askKVM.Failed("KVM does not work: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
 	}
 	switch {
 	case !k.Flag && k.Hypervisor != "":
-		return askKVM.Failed(fmt.Sprintf("there is none: this is a virtual machine of %s, without nested virtualization", k.Hypervisor),
-			"Qualify the real machine that is to run guests. For trials, switch nested virtualization on for this virtual machine in its hypervisor.")
+		return askKVM.Failed(fmt.Sprintf("not found: this is a %s virtual machine without nested virtualization", k.Hypervisor),
+			"Qualify the physical server that will run guests. For evaluation, enable nested virtualization for this virtual machine.")
 	case !k.Flag:
-		return askKVM.Failed("there is none, and the processor shows no virtualization",
-			fmt.Sprintf("Switch on %s in the machine's firmware setup, and power the machine off and on once.", k.firmwareName()))
+		return askKVM.Failed("not found, and the CPU reports no virtualization support",
+			fmt.Sprintf("Enable %s in the firmware setup, then power-cycle the host.", k.firmwareName()))
 	case k.Module != "":
-		return askKVM.Failed(fmt.Sprintf("there is none, though %s is loaded", k.Module),
-			"Look whether this is a container, which has to be given the device, and at the kernel's log (dmesg | grep -i kvm).")
+		return askKVM.Failed(fmt.Sprintf("not found, although %s is loaded", k.Module),
+			"If this is a container, pass the device through. Check the kernel log (dmesg | grep -i kvm).")
 	}
-	return askKVM.Failed("there is none; the processor can virtualize, and the kernel's module is not loaded",
-		fmt.Sprintf("As root: `modprobe %s`. Where that is refused, switch on %s in the machine's firmware setup, and power the machine off and on once.", plain.Shell(k.module()), k.firmwareName()))
+	return askKVM.Failed("not found; the CPU supports virtualization, but the kernel module is not loaded",
+		fmt.Sprintf("As root: `modprobe %s`. If that fails, enable %s in the firmware setup, then power-cycle the host.", plain.Shell(k.module()), k.firmwareName()))
 }
 
 func (k KVM) capabilities() report.Check {
 	if k.Report == nil {
-		return askCapabilities.Failed("KVM does not answer: "+k.Detail, "Look for messages of kvm in the kernel's log (dmesg | grep -i kvm).")
+		return askCapabilities.Failed("KVM is not responding: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
 	}
 	if err := k.Report.Err(); err != nil {
 		var names []string
@@ -114,13 +114,13 @@ func (k KVM) capabilities() report.Check {
 		}
 		return askCapabilities.Failed(seen, "Use Linux 5.7 or later, with the distribution's own kvm_intel or kvm_amd.")
 	}
-	return askCapabilities.Passed(fmt.Sprintf("everything that guests need; up to %d virtual processors a guest", k.Report.MaxVCPUs))
+	return askCapabilities.Passed(fmt.Sprintf("all required capabilities; up to %d vCPUs per guest", k.Report.MaxVCPUs))
 }
 
 func (k KVM) paging() report.Check {
 	if k.NoPaging {
-		return askPaging.Warning(fmt.Sprintf("switched off: guests run several times slower (parameter ept or npt of %s)", k.Module),
-			fmt.Sprintf("Remove the parameter from /etc/modprobe.d and the kernel's command line, then load %s again. Processors before 2009 lack it.", k.Module))
+		return askPaging.Warning(fmt.Sprintf("disabled: guests run several times slower (parameter ept or npt of %s)", k.Module),
+			fmt.Sprintf("Remove the parameter from /etc/modprobe.d and the kernel command line, then reload %s. CPUs from before 2009 lack this feature.", k.Module))
 	}
 	return askPaging.Passed("in use")
 }

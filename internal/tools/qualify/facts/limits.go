@@ -16,8 +16,8 @@ type Limits struct {
 }
 
 var (
-	askFiles       = report.Question{ID: "limits.files", Area: AreaLimits, Title: "Open files, the daemon"}
-	askSystemFiles = report.Question{ID: "limits.system-files", Area: AreaLimits, Title: "Open files, the host"}
+	askFiles       = report.Question{ID: "limits.files", Area: AreaLimits, Title: "Open files (daemon)"}
+	askSystemFiles = report.Question{ID: "limits.system-files", Area: AreaLimits, Title: "Open files (host)"}
 )
 
 const (
@@ -33,20 +33,20 @@ const (
 func (l Limits) Checks() []report.Check {
 	whose := "at most %d"
 	if !l.Daemon {
-		whose = "at most %d, in this shell; the daemon does not run"
+		whose = "at most %d in this shell; the daemon is not running"
 	}
 	seen := fmt.Sprintf(whose, l.Files)
 	files := askFiles.Passed(seen)
 	if l.Files < leastFiles {
-		files = askFiles.Warning(seen, "Put LimitNOFILE=65536 into the [Service] section of the daemon's unit.")
+		files = askFiles.Warning(seen, "Add LimitNOFILE=65536 to the [Service] section of the daemon's unit.")
 	}
 	seen = fmt.Sprintf("%d of %d", l.SystemOpen, l.SystemFiles)
 	if l.SystemFiles > unlimited {
-		seen = fmt.Sprintf("%d, without a limit", l.SystemOpen)
+		seen = fmt.Sprintf("%d, unlimited", l.SystemOpen)
 	}
 	system := askSystemFiles.Passed(seen)
 	if l.SystemOpen > l.SystemFiles-l.SystemFiles/spareFiles {
-		system = askSystemFiles.Failed(seen+": soon nobody can open any", "Raise fs.file-max, or find who takes them (lsof).")
+		system = askSystemFiles.Failed(seen+": close to the limit", "Raise fs.file-max, or find the process that holds them (lsof).")
 	}
 	return []report.Check{files, system}
 }

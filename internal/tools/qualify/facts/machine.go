@@ -20,10 +20,10 @@ type Machine struct {
 }
 
 var (
-	askPhysical = report.Question{ID: "machine.physical", Area: AreaMachine, Title: "Real machine"}
+	askPhysical = report.Question{ID: "machine.physical", Area: AreaMachine, Title: "Physical server"}
 	askKernel   = report.Question{ID: "kernel.version", Area: AreaMachine, Title: "Linux"}
-	askTun      = report.Question{ID: "kernel.tun", Area: AreaMachine, Title: "Network cards for guests"}
-	askRecovery = report.Question{ID: "kernel.memory-failure", Area: AreaMachine, Title: "Damaged memory is told"}
+	askTun      = report.Question{ID: "kernel.tun", Area: AreaMachine, Title: "TAP devices for guests"}
+	askRecovery = report.Question{ID: "kernel.memory-failure", Area: AreaMachine, Title: "Memory failure reporting"}
 )
 
 // Checks judges the machine.
@@ -33,10 +33,10 @@ func (m Machine) Checks() []report.Check {
 
 func (m Machine) physical() report.Check {
 	if m.Hypervisor == "" {
-		return askPhysical.Passed("no hypervisor below")
+		return askPhysical.Passed("no hypervisor detected")
 	}
-	return askPhysical.Warning("this is a virtual machine of "+m.Hypervisor,
-		"Use it for trials. In production two hosts on one real machine die together, and nested virtualization is slow.")
+	return askPhysical.Warning("this is a virtual machine on "+m.Hypervisor,
+		"Use it for evaluation only. Two hosts on one physical server fail together, and nested virtualization is slow.")
 }
 
 // The oldest kernels with all that Pollux needs, and with damaged memory that is told and not read as zeros.
@@ -49,15 +49,15 @@ func (m Machine) kernel() report.Check {
 	v, ok := release(m.Release)
 	switch {
 	case !ok:
-		return askKernel.Warning(fmt.Sprintf("its version can't be read from %q", m.Release), "Use a kernel of your distribution, Linux 5.7 or later.")
+		return askKernel.Warning(fmt.Sprintf("cannot parse the version %q", m.Release), "Use a distribution kernel, Linux 5.7 or later.")
 	case before(v, leastKernel) && enterprise(m.Release):
-		return askKernel.Warning(m.Release+", in which the distribution has put parts of later kernels; whether KVM's are among them is checked below",
-			"Prefer a newer release of the distribution: damaged memory reads as zeros here, and the guest that reads them goes on with them.")
+		return askKernel.Warning(m.Release+", with distribution backports; its KVM capabilities are checked below",
+			"Prefer a newer release of the distribution: with this kernel, damaged memory reads as zeros and the guest continues with the wrong data.")
 	case before(v, leastKernel):
-		return askKernel.Failed(m.Release+"; guests need Linux 5.7 or later", "Update the kernel, best to 6.1 or later.")
+		return askKernel.Failed(m.Release+"; guests need Linux 5.7 or later", "Update the kernel, preferably to 6.1 or later.")
 	case before(v, damageKernel):
-		return askKernel.Warning(m.Release+"; before Linux 5.16 a damaged page of a guest's memory reads as zeros once, unnoticed",
-			"Update the kernel to Linux 5.16 or later, so that damaged memory is healed from the replica.")
+		return askKernel.Warning(m.Release+"; before Linux 5.16, a damaged page of guest memory silently reads as zeros once",
+			"Update the kernel to Linux 5.16 or later, so that damaged memory is repaired from the replica.")
 	}
 	return askKernel.Passed(m.Release)
 }
@@ -69,23 +69,23 @@ func enterprise(release string) bool {
 
 func (m Machine) tun() report.Check {
 	if m.NoTun != "" {
-		return askTun.Failed("/dev/net/tun can't be used: "+m.NoTun, "As root: modprobe tun, and have it loaded at boot (echo tun > /etc/modules-load.d/tun.conf).")
+		return askTun.Failed("/dev/net/tun is unusable: "+m.NoTun, "As root: modprobe tun, and load it at boot (echo tun > /etc/modules-load.d/tun.conf).")
 	}
-	return askTun.Passed("/dev/net/tun can be used")
+	return askTun.Passed("/dev/net/tun is usable")
 }
 
 func (m Machine) recovery() report.Check {
-	const advice = "Use the distribution's ordinary kernel (Debian: linux-image-amd64, not -cloud-), and set vm.memory_failure_recovery = 1."
+	const advice = "Use the distribution's standard kernel (Debian: linux-image-amd64, not -cloud-), and set vm.memory_failure_recovery = 1."
 	switch m.MemoryFailure {
 	case "":
 		if m.Hypervisor != "" {
-			return askRecovery.Skipped("the memory of a virtual machine is its host's to watch")
+			return askRecovery.Skipped("in a virtual machine, the underlying host monitors memory")
 		}
-		return askRecovery.Warning("the kernel does not tell of damaged memory (CONFIG_MEMORY_FAILURE): a guest that meets it may take the whole host down", advice)
+		return askRecovery.Warning("the kernel does not report damaged memory (CONFIG_MEMORY_FAILURE): a guest that accesses it can crash the host", advice)
 	case "0":
-		return askRecovery.Warning("the kernel stops the whole host at damaged memory (vm.memory_failure_recovery = 0)", advice)
+		return askRecovery.Warning("the kernel panics on damaged memory (vm.memory_failure_recovery = 0)", advice)
 	}
-	return askRecovery.Passed("the kernel tells who uses a damaged page, and the page is healed from the replica")
+	return askRecovery.Passed("the kernel reports damaged pages, which are then repaired from the replica")
 }
 
 // release reads the first two numbers of a kernel's release.

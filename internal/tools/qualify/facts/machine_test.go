@@ -16,14 +16,14 @@ func TestMachine(t *testing.T) {
 		{"Debian 12, cloud kernel", Machine{Release: "6.1.0-37-cloud-amd64"}, []answer{{"warning kernel.memory-failure", "linux-image-amd64"}}},
 		{"Debian 11", Machine{Release: "5.10.0-35-amd64", MemoryFailure: "1"}, []answer{{"warning kernel.version", "reads as zeros"}}},
 		{"Debian 10", Machine{Release: "4.19.0-27-amd64", MemoryFailure: "1"}, []answer{{"failed kernel.version", "5.7 or later"}}},
-		{"RHEL 8", Machine{Release: "4.18.0-553.el8_10.x86_64", MemoryFailure: "1"}, []answer{{"warning kernel.version", "parts of later kernels"}}},
+		{"RHEL 8", Machine{Release: "4.18.0-553.el8_10.x86_64", MemoryFailure: "1"}, []answer{{"warning kernel.version", "distribution backports"}}},
 		{"RHEL 9", Machine{Release: "5.14.0-503.11.1.el9_5.x86_64", MemoryFailure: "1"}, []answer{{"warning kernel.version", "reads as zeros"}}},
 		{"a kernel of somebody's own", Machine{Release: "7.0-rc3", MemoryFailure: "1"}, nil},
-		{"no release", Machine{MemoryFailure: "1"}, []answer{{"warning kernel.version", "can't be read"}}},
-		{"panics", Machine{Release: "6.12.1", MemoryFailure: "0"}, []answer{{"warning kernel.memory-failure", "stops the whole host"}}},
+		{"no release", Machine{MemoryFailure: "1"}, []answer{{"warning kernel.version", "cannot parse"}}},
+		{"panics", Machine{Release: "6.12.1", MemoryFailure: "0"}, []answer{{"warning kernel.memory-failure", "panics on"}}},
 		{"no tun", Machine{Release: "6.12.1", MemoryFailure: "1", NoTun: "no such file or directory"}, []answer{{"failed kernel.tun", "modprobe tun"}}},
 		{"on VMware", Machine{Release: "6.12.1", Hypervisor: "VMware"},
-			[]answer{{"warning machine.physical", "VMware"}, {"skipped kernel.memory-failure", "its host's"}}},
+			[]answer{{"warning machine.physical", "VMware"}, {"skipped kernel.memory-failure", "underlying host"}}},
 	} {
 		expect(t, c.name, c.m.Checks(), c.want...)
 	}

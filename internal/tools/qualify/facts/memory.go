@@ -34,9 +34,9 @@ type Memory struct {
 }
 
 var (
-	askRoom       = report.Question{ID: "memory.room", Area: AreaMemory, Title: "Room for guests"}
+	askRoom       = report.Question{ID: "memory.room", Area: AreaMemory, Title: "Memory for guests"}
 	askECC        = report.Question{ID: "memory.ecc", Area: AreaMemory, Title: "Error correction (ECC)"}
-	askErrors     = report.Question{ID: "memory.errors", Area: AreaMemory, Title: "Errors so far"}
+	askErrors     = report.Question{ID: "memory.errors", Area: AreaMemory, Title: "Memory errors"}
 	askOvercommit = report.Question{ID: "memory.overcommit", Area: AreaMemory, Title: "Overcommitment"}
 	askSwap       = report.Question{ID: "memory.swap", Area: AreaMemory, Title: "Swap space"}
 )
@@ -54,15 +54,15 @@ func (m Memory) Checks() []report.Check {
 }
 
 func (m Memory) room() report.Check {
-	seen := fmt.Sprintf("%s, of which %s are free", plain.Size(m.TotalBytes), plain.Size(m.AvailableBytes))
+	seen := fmt.Sprintf("%s total, %s free", plain.Size(m.TotalBytes), plain.Size(m.AvailableBytes))
 	if m.ReservedBytes > 0 {
-		seen += fmt.Sprintf("; %s more are set aside as huge pages", plain.Size(m.ReservedBytes))
+		seen += fmt.Sprintf("; another %s reserved as huge pages", plain.Size(m.ReservedBytes))
 	}
 	switch {
 	case m.AvailableBytes < leastRoom && m.ReservedBytes > leastRoom:
 		return askRoom.Warning(seen+", which guests do not use", "Lower vm.nr_hugepages.")
 	case m.AvailableBytes < leastRoom:
-		return askRoom.Warning(seen, "Keep in mind that a host needs room for the copies of its partner's guests, too; give it more memory, or find who takes it.")
+		return askRoom.Warning(seen, "A host also needs memory for the replicas of its peer's guests. Add memory, or find what is using it.")
 	}
 	return askRoom.Passed(seen)
 }
@@ -70,33 +70,33 @@ func (m Memory) room() report.Check {
 // drivers are the kernel's for the memory controllers of a vendor's servers.
 func (m Memory) drivers() string {
 	if likeIntel(m.Vendor) {
-		return "i10nm_edac, skx_edac, sb_edac or ie31200_edac, by the processor's generation"
+		return "i10nm_edac, skx_edac, sb_edac or ie31200_edac, depending on the CPU generation"
 	}
 	return "amd64_edac"
 }
 
 func (m Memory) ecc() report.Check {
-	const without = "a flipped bit is neither corrected nor noticed, and goes to the replica as well"
-	const replace = "Use machines and memory modules with ECC for guests that matter, and see that it is switched on in the firmware setup."
+	const without = "bit flips are neither corrected nor detected, and propagate to the replica"
+	const replace = "Use ECC memory for critical guests, and make sure that ECC is enabled in the firmware setup."
 	corrects := false
 	for _, mode := range m.Modes {
 		corrects = corrects || mode != "None" && mode != "Unknown" && mode != ""
 	}
 	switch {
 	case m.Hypervisor != "":
-		return askECC.Skipped("the memory of a virtual machine is its host's to watch")
+		return askECC.Skipped("in a virtual machine, the underlying host monitors memory")
 	case corrects && m.Swallows:
-		return askECC.Warning(fmt.Sprintf("%s; but the kernel keeps corrected errors to itself, and nobody sees a module that is about to fail", strings.Join(m.Modes, ", ")),
-			"Add ras=cec_disable to the kernel's command line.")
+		return askECC.Warning(fmt.Sprintf("%s; but the kernel hides corrected errors, so a failing module goes unnoticed", strings.Join(m.Modes, ", ")),
+			"Add ras=cec_disable to the kernel command line.")
 	case corrects:
-		return askECC.Passed(fmt.Sprintf("%s; the kernel watches %s", strings.Join(m.Modes, ", "), plain.Count(m.Controllers, "memory controller")))
+		return askECC.Passed(fmt.Sprintf("%s; the kernel monitors %s", strings.Join(m.Modes, ", "), plain.Count(m.Controllers, "memory controller")))
 	case m.Controllers > 0, m.Correction == "none":
-		return askECC.Warning("there is none: "+without, replace)
+		return askECC.Warning("no ECC: "+without, replace)
 	case m.Correction == "":
-		return askECC.Warning("neither the firmware nor the kernel tells whether there is any", "Look into the machine's data sheet. "+replace)
+		return askECC.Warning("neither the firmware nor the kernel reports whether ECC is present", "Check the server's data sheet. "+replace)
 	}
-	return askECC.Warning(fmt.Sprintf("the firmware tells of %s correction, but no driver of the kernel counts the errors: nobody sees a module that is about to fail", m.Correction),
-		fmt.Sprintf("Load the driver of the memory controller (%s); Debian's -cloud- kernels have none. Or have the management controller report errors (pollux fault report).", m.drivers()))
+	return askECC.Warning(fmt.Sprintf("the firmware reports %s correction, but no kernel driver counts errors, so a failing module goes unnoticed", m.Correction),
+		fmt.Sprintf("Load the memory controller driver (%s); Debian's -cloud- kernels have none. Or configure the BMC to report errors (pollux fault report).", m.drivers()))
 }
 
 // manyCorrected is when a module counts as about to fail, within a day; here since the driver was loaded.
@@ -116,9 +116,9 @@ func (m Memory) errors() report.Check {
 	}
 	switch {
 	case broken != nil:
-		return askErrors.Failed("errors that could not be corrected in "+strings.Join(broken, ", "), "Replace the module, then qualify again.")
+		return askErrors.Failed("uncorrectable errors in "+strings.Join(broken, ", "), "Replace the module, then qualify again.")
 	case worn != nil:
-		return askErrors.Warning("many corrected errors in "+strings.Join(worn, ", "), "Replace the module soon: such ones have errors one day that can't be corrected.")
+		return askErrors.Warning("many corrected errors in "+strings.Join(worn, ", "), "Replace the module soon: it is likely to develop uncorrectable errors.")
 	case corrected > 0:
 		return askErrors.Passed(fmt.Sprintf("%d corrected since boot, spread over the modules", corrected))
 	}
@@ -127,7 +127,7 @@ func (m Memory) errors() report.Check {
 
 func (m Memory) overcommit() report.Check {
 	if m.Overcommit == 2 {
-		return askOvercommit.Warning("forbidden (vm.overcommit_memory = 2): a guest may be refused a page in the midst of its work, which ends its process",
+		return askOvercommit.Warning("disabled (vm.overcommit_memory = 2): an allocation for a running guest can fail, which terminates its process",
 			"Set vm.overcommit_memory = 0 on hosts.")
 	}
 	return askOvercommit.Passed(fmt.Sprintf("vm.overcommit_memory = %d", m.Overcommit))
@@ -140,6 +140,6 @@ func (m Memory) swap() report.Check {
 	case m.SwapOff:
 		return askSwap.Passed(plain.Size(m.SwapBytes) + ", which guests do not use (memory.swap.max = 0)")
 	}
-	return askSwap.Warning(plain.Size(m.SwapBytes)+": a replica's memory is written and hardly read, so it goes there first, and a takeover has to wait for the disk",
-		"Put MemorySwapMax=0 into the [Service] section of the daemon's unit; guests inherit it.")
+	return askSwap.Warning(plain.Size(m.SwapBytes)+": replica memory is rarely read, so it is swapped out first, which delays failover",
+		"Add MemorySwapMax=0 to the [Service] section of the daemon's unit; guests inherit it.")
 }

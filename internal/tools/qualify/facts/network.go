@@ -69,17 +69,17 @@ func (b Bridge) question(id, what string) report.Question {
 // Checks judges it.
 func (n Network) Checks() []report.Check {
 	var checks []report.Check
-	ask := report.Question{ID: "network.addresses", Area: AreaNetwork, Title: "Addresses of the configuration"}
+	ask := report.Question{ID: "network.addresses", Area: AreaNetwork, Title: "Configured addresses"}
 	if n.Absent != nil {
-		checks = append(checks, ask.Failed("no interface has "+strings.Join(n.Absent, ", "), "Give the address to an interface, or correct the configuration."))
+		checks = append(checks, ask.Failed("no interface has "+strings.Join(n.Absent, ", "), "Assign the address to an interface, or correct the configuration."))
 	}
 	for _, l := range n.Links {
 		checks = append(checks, l.checks()...)
 	}
 	if len(n.Bridges) == 0 {
 		ask := report.Question{ID: "network.bridge", Area: AreaNetwork, Title: "Bridge"}
-		checks = append(checks, ask.Failed("there is none that leads out of this host: guests have no network",
-			"Make one in the system's network configuration, put the network card for guests on it, and name it under [bridges] in the configuration."))
+		checks = append(checks, ask.Failed("no bridge has an uplink: guests have no network",
+			"Create a bridge in the system's network configuration, attach the NIC for guest traffic, and list it under [bridges] in the configuration."))
 	}
 	for _, b := range n.Bridges {
 		checks = append(checks, b.checks()...)
@@ -96,16 +96,16 @@ func (n Network) Checks() []report.Check {
 func (n Network) firewall() report.Check {
 	ask := report.Question{ID: "network.bridge-firewall", Area: AreaNetwork, Title: "Firewall on bridges"}
 	if n.Firewalled {
-		return ask.Warning("what guests send and receive passes the host's firewall, which is made for the host (Docker's drops it)",
-			"Set net.bridge.bridge-nf-call-iptables, -ip6tables and -arptables to 0. Where containers need them, allow what crosses guests' bridges in the firewall.")
+		return ask.Warning("guest traffic passes through the host's firewall, which may drop it (Docker's rules do)",
+			"Set net.bridge.bridge-nf-call-iptables, -ip6tables and -arptables to 0. If containers need them, allow traffic on the guest bridges in the firewall.")
 	}
-	return ask.Passed("guests' frames do not pass the host's firewall")
+	return ask.Passed("guest traffic bypasses the host's firewall")
 }
 
 func (l Link) checks() []report.Check {
 	link := l.question("link", "Link")
 	if !l.Up {
-		return []report.Check{link.Failed("no carrier, or switched off", fmt.Sprintf("Plug in the cable, look at the switch's port, and switch the interface on (`ip link set %s up`).", plain.Shell(l.Name)))}
+		return []report.Check{link.Failed("no carrier, or the interface is down", fmt.Sprintf("Check the cable and the switch port, and bring the interface up (`ip link set %s up`).", plain.Shell(l.Name)))}
 	}
 	return append([]report.Check{l.speed(link), l.mtu()}, l.quality()...)
 }
@@ -118,14 +118,14 @@ func (l Link) speed(ask report.Question) report.Check {
 	if l.Driver != "" {
 		seen += ", " + l.Driver
 	}
-	const advice = "Look at cable, switch port and autonegotiation (ethtool %s)."
+	const advice = "Check the cable, the switch port and autonegotiation (ethtool %s)."
 	switch {
 	case l.HalfWay:
 		return ask.Failed(seen+", half duplex", fmt.Sprintf(advice, l.Name))
 	case l.Use != useCluster && l.Mbps > 0 && l.Mbps < leastMbps:
 		return ask.Failed(seen+": every reply of a protected guest waits for this link", fmt.Sprintf(advice, l.Name))
 	case l.Use == useReplication && l.Mbps > 0 && l.Mbps < goodMbps:
-		return ask.Passed(seen + "; guests that write much memory want 10 Gbit/s")
+		return ask.Passed(seen + "; guests with a high memory write rate need 10 Gbit/s")
 	}
 	return ask.Passed(seen)
 }
@@ -139,43 +139,43 @@ const (
 func (l Link) mtu() report.Check {
 	ask := l.question("mtu", "MTU")
 	seen := fmt.Sprintf("%d bytes", l.MTU)
-	advice := fmt.Sprintf("Give it 1500, or 9000 where all interfaces and switches of this network have as much: `ip link set %s mtu 1500`.", plain.Shell(l.Name))
+	advice := fmt.Sprintf("Set it to 1500, or to 9000 if all interfaces and switches on this network support that: `ip link set %s mtu 1500`.", plain.Shell(l.Name))
 	switch {
 	case l.MTU < leastMTU:
 		return ask.Failed(seen+": too small for IPv6, and for guests", advice)
 	case l.MTU < guestMTU:
-		return ask.Warning(seen+": less than the 1500 that everybody else takes for granted; full packets may vanish on the way", advice)
+		return ask.Warning(seen+": below the standard 1500; full-size packets may be dropped", advice)
 	}
 	return ask.Passed(seen)
 }
 
 func (l Link) quality() []report.Check {
-	ask := l.question("errors", "Damaged frames")
+	ask := l.question("errors", "Frame errors")
 	checks := []report.Check{}
 	switch {
 	case l.Virtual:
 	case l.Broken > 0 && l.Frames/l.Broken < goodFrames:
-		checks = append(checks, ask.Warning(fmt.Sprintf("%d of %d since boot", l.Broken, l.Frames), "Replace the cable or the transceiver, then the switch's port."))
+		checks = append(checks, ask.Warning(fmt.Sprintf("%d of %d since boot", l.Broken, l.Frames), "Replace the cable or the transceiver, then try another switch port."))
 	default:
 		checks = append(checks, ask.Passed(fmt.Sprintf("%d of %d since boot", l.Broken, l.Frames)))
 	}
 	ask = l.question("offloads", "Offloads")
 	if l.Off != nil {
-		return append(checks, ask.Warning("switched off: "+strings.Join(l.Off, ", ")+". The host's processors do the card's work",
-			fmt.Sprintf("Switch them on (ethtool -K %s %s on), unless the card is known for faults with them.", l.Name, l.Off[0])))
+		return append(checks, ask.Warning("disabled: "+strings.Join(l.Off, ", ")+". This increases CPU load on the host",
+			fmt.Sprintf("Enable them (ethtool -K %s %s on), unless they are known to be faulty on this NIC.", l.Name, l.Off[0])))
 	}
-	return append(checks, ask.Passed("those that the card has are on"))
+	return append(checks, ask.Passed("all supported offloads are enabled"))
 }
 
 func (b Bridge) checks() []report.Check {
 	ask := b.question("bridge", "Bridge")
 	if b.Missing != "" {
-		return []report.Check{ask.Failed(b.Missing, fmt.Sprintf("Make it (`ip link add %s type bridge`) in the system's network configuration, or name another one under [bridges].", plain.Shell(b.Name)))}
+		return []report.Check{ask.Failed(b.Missing, fmt.Sprintf("Create it (`ip link add %s type bridge`) in the system's network configuration, or specify another one under [bridges].", plain.Shell(b.Name)))}
 	}
 	checks := []report.Check{b.state(ask), b.mtu(), b.delay()}
 	if b.VLANs {
-		checks = append(checks, b.question("bridge-vlan", "VLANs on").Warning(fmt.Sprintf("it filters them; guests' cards are in VLAN %d", b.VLAN),
-			"Make sure that this is the VLAN of guests, or use one bridge for each VLAN."))
+		checks = append(checks, b.question("bridge-vlan", "VLANs on").Warning(fmt.Sprintf("VLAN filtering is enabled; guest NICs are in VLAN %d", b.VLAN),
+			"Verify that this is the guest VLAN, or use one bridge per VLAN."))
 	}
 	return checks
 }
@@ -189,26 +189,26 @@ func (b Bridge) state(ask report.Question) report.Check {
 	}
 	switch {
 	case !b.Up:
-		return ask.Failed("it is switched off", fmt.Sprintf("`ip link set %s up`, and in the system's network configuration.", plain.Shell(b.Name)))
+		return ask.Failed("the bridge is down", fmt.Sprintf("Run `ip link set %s up`, and make it persistent in the system's network configuration.", plain.Shell(b.Name)))
 	case ports == nil:
-		return ask.Warning("no cable is on it: guests reach this host only", "Put the network card for guests on it, unless that is meant.")
+		return ask.Warning("no uplink: guests can reach only this host", "Attach the NIC for guest traffic, unless this is intended.")
 	case !up:
-		return ask.Failed("no carrier on "+strings.Join(ports, ", "), "Plug in the cable, and look at the switch's port.")
+		return ask.Failed("no carrier on "+strings.Join(ports, ", "), "Check the cable and the switch port.")
 	}
-	return ask.Passed("it leads out by " + strings.Join(ports, ", "))
+	return ask.Passed("uplink: " + strings.Join(ports, ", "))
 }
 
 func (b Bridge) mtu() report.Check {
 	ask := b.question("bridge-mtu", "MTU of")
 	for _, p := range b.Ports {
 		if p.MTU < b.MTU {
-			return ask.Failed(fmt.Sprintf("%d bytes, its port %s has %d: what is larger vanishes", b.MTU, p.Name, p.MTU),
-				fmt.Sprintf("Give both the same: `ip link set %s mtu %d`.", plain.Shell(p.Name), b.MTU))
+			return ask.Failed(fmt.Sprintf("%d bytes, but its port %s has %d: larger packets are dropped", b.MTU, p.Name, p.MTU),
+				fmt.Sprintf("Set the same MTU on both: `ip link set %s mtu %d`.", plain.Shell(p.Name), b.MTU))
 		}
 	}
 	if b.MTU < guestMTU {
-		return ask.Failed(fmt.Sprintf("%d bytes, guests' network cards have 1500: their full packets vanish", b.MTU),
-			fmt.Sprintf("`ip link set %s mtu 1500`, and its ports first; or create guests with --net bridge=…,mtu=%d.", plain.Shell(b.Name), b.MTU))
+		return ask.Failed(fmt.Sprintf("%d bytes, but guest NICs use 1500: their full-size packets are dropped", b.MTU),
+			fmt.Sprintf("Raise the MTU of its ports, then run `ip link set %s mtu 1500`; or create guests with --net bridge=…,mtu=%d.", plain.Shell(b.Name), b.MTU))
 	}
 	return ask.Passed(fmt.Sprintf("%d bytes", b.MTU))
 }
@@ -216,8 +216,8 @@ func (b Bridge) mtu() report.Check {
 func (b Bridge) delay() report.Check {
 	ask := b.question("bridge-delay", "Forwarding delay of")
 	if b.STP && b.DelaySeconds > 0 {
-		return ask.Warning(fmt.Sprintf("the spanning tree protocol is on: a guest that starts hears nobody for %g s", 2*b.DelaySeconds),
-			fmt.Sprintf("Switch it off: `ip link set %s type bridge stp_state 0`. Where the bridge has several cables into the same network use a bond, or forward_delay 200 (2 s).", plain.Shell(b.Name)))
+		return ask.Warning(fmt.Sprintf("STP is enabled: a starting guest has no connectivity for %g s", 2*b.DelaySeconds),
+			fmt.Sprintf("Disable it: `ip link set %s type bridge stp_state 0`. If the bridge has several uplinks to the same network, use a bond or forward_delay 200 (2 s).", plain.Shell(b.Name)))
 	}
-	return ask.Passed("none: guests are heard at once")
+	return ask.Passed("none: guest traffic is forwarded immediately")
 }

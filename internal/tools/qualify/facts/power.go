@@ -45,7 +45,7 @@ func (p Power) Checks() []report.Check {
 	}
 	if len(p.Fences) == 0 {
 		ask := report.Question{ID: "power.fence", Area: AreaPower, Title: "Fence devices"}
-		checks = append(checks, ask.Skipped("the configuration names none; guests are safe without them"))
+		checks = append(checks, ask.Skipped("none configured; guests are safe without them"))
 	}
 	return checks
 }
@@ -70,38 +70,38 @@ func (p Power) watchdog() report.Check {
 	d := p.named()
 	switch {
 	case d == nil:
-		return askWatchdog.Failed(fmt.Sprintf("the configuration names %s, which is not there", p.Watchdog),
-			"Load its driver, now and at boot (/etc/modules-load.d). Distributions keep some of them from loading by themselves (/etc/modprobe.d, /lib/modprobe.d).")
+		return askWatchdog.Failed(fmt.Sprintf("the configured device %s does not exist", p.Watchdog),
+			"Load its driver, now and at boot (/etc/modules-load.d). Distributions blacklist some watchdog drivers (/etc/modprobe.d, /lib/modprobe.d).")
 	case d.Armed && !d.Ours:
-		return askWatchdog.Failed(fmt.Sprintf("%s (%s) is held by somebody else", p.Watchdog, d.Identity),
-			"Only one program can have it: remove RuntimeWatchdogSec= from /etc/systemd/system.conf, or stop the watchdog daemon.")
+		return askWatchdog.Failed(fmt.Sprintf("%s (%s) is in use by another process", p.Watchdog, d.Identity),
+			"Only one process can use it: remove RuntimeWatchdogSec= from /etc/systemd/system.conf, or stop the watchdog daemon.")
 	case d.software():
-		return askWatchdog.Warning(fmt.Sprintf("%s is a program (%s): it resets a host whose processes hang, not one whose kernel does", p.Watchdog, d.Identity),
-			"Use the machine's own watchdog, where it has one.")
+		return askWatchdog.Warning(fmt.Sprintf("%s is a software watchdog (%s): it resets the host if processes hang, but not if the kernel hangs", p.Watchdog, d.Identity),
+			"Use the hardware watchdog if there is one.")
 	}
 	return askWatchdog.Passed(fmt.Sprintf("%s (%s)", p.Watchdog, d.Identity))
 }
 
 // unwatched is about a host whose configuration names no watchdog.
 func (p Power) unwatched() report.Check {
-	stays, panics := "a host that hangs stays so until somebody comes", ""
+	stays, panics := "a hung host needs a manual reset", ""
 	if p.PanicSeconds == 0 {
-		stays, panics = "a host that hangs, or whose kernel panics, stays so until somebody comes", " Set kernel.panic = 10, too."
+		stays, panics = "a host needs a manual reset after a hang or kernel panic", " Also set kernel.panic = 10."
 	}
 	for _, d := range p.Dogs {
 		if !d.Armed {
-			return askWatchdog.Warning(fmt.Sprintf("%s (%s) is there and not used: %s", d.Device, d.Identity, stays),
-				fmt.Sprintf("Name it in the configuration: [fencing] watchdog = \"%s\".%s", d.Device, panics))
+			return askWatchdog.Warning(fmt.Sprintf("%s (%s) is present but not used: %s", d.Device, d.Identity, stays),
+				fmt.Sprintf("Add it to the configuration: [fencing] watchdog = \"%s\".%s", d.Device, panics))
 		}
 	}
 	return askWatchdog.Warning("none is used: "+stays,
-		"Load the driver of the machine's watchdog (iTCO_wdt, sp5100_tco, ipmi_watchdog, hpwdt), or softdog, and name it in the configuration: [fencing] watchdog = \"/dev/watchdog\"."+panics)
+		"Load the hardware watchdog driver (iTCO_wdt, sp5100_tco, ipmi_watchdog, hpwdt) or softdog, and add it to the configuration: [fencing] watchdog = \"/dev/watchdog\"."+panics)
 }
 
 func (f Fence) check() report.Check {
 	ask := report.Question{ID: "power.fence", Area: AreaPower, Title: "Fence device of " + f.Host}
 	if f.Error != "" {
-		return ask.Failed(f.Error, fmt.Sprintf("Correct [fencing.hosts.%s], and try it: `pollux fence test %s`.", f.Host, plain.Shell(f.Host)))
+		return ask.Failed(f.Error, fmt.Sprintf("Correct [fencing.hosts.%s], then test it: `pollux fence test %s`.", f.Host, plain.Shell(f.Host)))
 	}
-	return ask.Passed(fmt.Sprintf("%s says that the host is %s", f.Agent, f.Power))
+	return ask.Passed(fmt.Sprintf("%s reports that the host is %s", f.Agent, f.Power))
 }

@@ -26,10 +26,10 @@ type Processor struct {
 }
 
 var (
-	askProcessors = report.Question{ID: "processor.count", Area: AreaProcessor, Title: "Processors"}
-	askPolicies   = report.Question{ID: "processor.guests", Area: AreaProcessor, Title: "What guests can be given"}
+	askProcessors = report.Question{ID: "processor.count", Area: AreaProcessor, Title: "CPUs"}
+	askPolicies   = report.Question{ID: "processor.guests", Area: AreaProcessor, Title: "Guest CPU models"}
 	askMicrocode  = report.Question{ID: "processor.microcode", Area: AreaProcessor, Title: "Microcode"}
-	askWeaknesses = report.Question{ID: "processor.weaknesses", Area: AreaProcessor, Title: "Known weaknesses"}
+	askWeaknesses = report.Question{ID: "processor.weaknesses", Area: AreaProcessor, Title: "CPU vulnerabilities"}
 )
 
 // Checks judges it. Without KVM nobody knows what guests can be given; kvm.device has said so.
@@ -44,14 +44,14 @@ func (p Processor) Checks() []report.Check {
 func (p Processor) count() report.Check {
 	seen := fmt.Sprintf("%d x %s", p.Count, p.Name)
 	if p.Count < 2 {
-		return askProcessors.Warning(seen+": a guest and its mirroring share it", "Use hosts with at least two processors for each guest that computes much.")
+		return askProcessors.Warning(seen+": shared by the guest and its replication", "Use hosts with at least two CPUs for each CPU-intensive guest.")
 	}
 	return askProcessors.Passed(seen)
 }
 
 func (p Processor) policies() report.Check {
 	if p.Guests == nil {
-		return askPolicies.Failed("no guest can run: "+p.NoGuests, "Send the output of `pollux qualify --profile` with the question, and try a newer kernel.")
+		return askPolicies.Failed("no guest can run: "+p.NoGuests, "Try a newer kernel. Include the output of `pollux qualify --profile` when you report this.")
 	}
 	host := *p.Guests
 	host.Name = "this host"
@@ -61,8 +61,8 @@ func (p Processor) policies() report.Check {
 			_, why, _ := strings.Cut(err.Error(), ": ")
 			cannot = append(cannot, fmt.Sprintf("%s (%s)", policy, why))
 			if policy == cpu.Pair || policy == cpu.HostP {
-				return askPolicies.Failed(fmt.Sprintf("no guest of --cpu %s can run: %s", policy, why),
-					"Use a newer kernel. If that does not help send the output of `pollux qualify --profile` with the question.")
+				return askPolicies.Failed(fmt.Sprintf("guests with --cpu %s cannot run: %s", policy, why),
+					"Use a newer kernel. If that does not help, report it with the output of `pollux qualify --profile`.")
 			}
 			continue
 		}
@@ -90,19 +90,19 @@ func (p Processor) packageOf() string {
 
 func (p Processor) microcode() report.Check {
 	if p.Hypervisor != "" {
-		return askMicrocode.Skipped("that of a virtual machine is its host's")
+		return askMicrocode.Skipped("in a virtual machine, this depends on the underlying host")
 	}
-	update := fmt.Sprintf("Update the machine's firmware and install the processor vendor's microcode (Debian: %s), then boot again.", p.packageOf())
+	update := fmt.Sprintf("Update the firmware, install the CPU vendor's microcode (Debian: %s), and reboot.", p.packageOf())
 	for _, name := range slices.Sorted(maps.Keys(p.Weaknesses)) {
 		if wantsMicrocode(name, p.Weaknesses[name]) {
-			return askMicrocode.Warning(fmt.Sprintf("%s, which the kernel calls too old (%s: %s)", p.revision(), name, p.Weaknesses[name]), update)
+			return askMicrocode.Warning(fmt.Sprintf("%s, which the kernel reports as outdated (%s: %s)", p.revision(), name, p.Weaknesses[name]), update)
 		}
 	}
 	switch {
 	case len(p.Microcode) == 0:
-		return askMicrocode.Warning("the kernel does not tell its revision", update)
+		return askMicrocode.Warning("the kernel does not report the revision", update)
 	case len(p.Microcode) > 1:
-		return askMicrocode.Warning(p.revision()+": the processors differ, so that a guest may lose a feature as it moves between them", update)
+		return askMicrocode.Warning(p.revision()+": the CPUs differ, so a guest may lose a feature when it moves between them", update)
 	}
 	return askMicrocode.Passed(p.revision() + "; keep it the same on both hosts of a pair")
 }
@@ -122,7 +122,7 @@ func vulnerable(text string) bool {
 
 func (p Processor) weaknesses() report.Check {
 	if len(p.Weaknesses) == 0 {
-		return askWeaknesses.Warning("the kernel does not tell of any; it knows none", "Update the kernel.")
+		return askWeaknesses.Warning("this kernel does not report vulnerabilities", "Update the kernel.")
 	}
 	var open []string
 	for _, name := range slices.Sorted(maps.Keys(p.Weaknesses)) {
@@ -132,8 +132,8 @@ func (p Processor) weaknesses() report.Check {
 		}
 	}
 	if len(open) > 0 {
-		return askWeaknesses.Warning("a guest could read what belongs to others on this host: "+strings.Join(open, ", "),
-			"Remove mitigations=off from the kernel's command line if it is there, and update firmware, microcode and kernel. Where all guests are trusted alike it may stay.")
+		return askWeaknesses.Warning("a guest could read other data on this host: "+strings.Join(open, ", "),
+			"Remove mitigations=off from the kernel command line if present, and update the firmware, microcode and kernel. This is acceptable if all guests are equally trusted.")
 	}
-	return askWeaknesses.Passed("the kernel has a remedy for each, or the processor is not affected")
+	return askWeaknesses.Passed("all are mitigated or do not affect this CPU")
 }

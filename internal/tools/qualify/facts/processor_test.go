@@ -58,7 +58,7 @@ func TestProcessor(t *testing.T) {
 			p.Vendor, p.Weaknesses = "AuthenticAMD", but("spec_rstack_overflow", "Vulnerable: Safe RET, no microcode")
 		}), []answer{{"warning processor.microcode", "amd64-microcode"}}},
 		{"Linux 6.18 knows newer microcode", with(func(p *Processor) { p.Weaknesses = but("old_microcode", "Vulnerable") }),
-			[]answer{{"warning processor.microcode", "too old"}}},
+			[]answer{{"warning processor.microcode", "outdated"}}},
 		{"two revisions", with(func(p *Processor) { p.Microcode = []string{"0x5003901", "0x5003303"} }),
 			[]answer{{"warning processor.microcode", "0x5003901 and 0x5003303"}}},
 		{"mitigations=off", with(func(p *Processor) { p.Weaknesses = but("spectre_v2", "Vulnerable; IBPB: disabled") }),
@@ -68,8 +68,8 @@ func TestProcessor(t *testing.T) {
 		{"in a virtual machine", with(func(p *Processor) {
 			p.Hypervisor, p.Weaknesses = "KVM", but("srbds", "Unknown: Dependent on hypervisor status")
 		}),
-			[]answer{{"skipped processor.microcode", "its host's"}}},
-		{"one processor", with(func(p *Processor) { p.Count = 1 }), []answer{{"warning processor.count", "share it"}}},
+			[]answer{{"skipped processor.microcode", "underlying host"}}},
+		{"one processor", with(func(p *Processor) { p.Count = 1 }), []answer{{"warning processor.count", "shared by the guest"}}},
 		{"old processor", with(func(p *Processor) { p.Guests = oldHost(t, true) }), []answer{{"passed processor.guests", "--cpu pair, host; not x86-64-v2 (this host is not of x86-64-v2: it lacks"}}},
 		{"a KVM that saves no registers", with(func(p *Processor) { p.Guests = oldHost(t, false) }), []answer{{"failed processor.guests", "--cpu pair"}}},
 		{"nobody could ask", with(func(p *Processor) { p.NoGuests = "KVM_CREATE_VCPU: no memory" }), []answer{{"failed processor.guests", "no memory"}}},

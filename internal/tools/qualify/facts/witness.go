@@ -11,10 +11,10 @@ var askWitness = report.Question{ID: "machine.witness", Area: AreaMachine, Title
 
 // Witness judges where a witness runs. hypervisor is whose virtual machine it is; empty: nobody's.
 func Witness(hypervisor string) report.Check {
-	const seen = "this machine is one: it runs no guests, and what only they need was not checked"
+	const seen = "this member is a witness: it runs no guests, so guest requirements were not checked"
 	if hypervisor != "" {
-		return askWitness.Warning(seen+". It is a virtual machine of "+hypervisor+": lost together with a host of the pair, it can't decide that the other one takes over",
-			"Keep it off both hosts of the pair, with power and storage of its own, and never take it back to a snapshot. Where that is so: --accept machine.witness=REASON.")
+		return askWitness.Warning(seen+". It is a virtual machine on "+hypervisor+": if it fails together with a host of the pair, failover is impossible",
+			"Run it outside both hosts, with independent power and storage, and never revert it to a snapshot. If that is the case: --accept machine.witness=REASON.")
 	}
 	return askWitness.Passed(seen)
 }

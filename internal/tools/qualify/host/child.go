@@ -41,7 +41,7 @@ func ask(ctx context.Context, v any, args ...string) error {
 
 func askHere(ctx context.Context, v any, args []string) error {
 	if err := unix.Setpriority(unix.PRIO_PROCESS, 0, lowest); err != nil {
-		return fmt.Errorf("stand back for other processes: %w", err)
+		return fmt.Errorf("lower the process priority: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Args[0] = os.Args[0]
@@ -71,7 +71,7 @@ func askHere(ctx context.Context, v any, args []string) error {
 
 // lastWord is what a program has said of its end: why it crashed, or its last line.
 func lastWord(words string) string {
-	last := "it says nothing"
+	last := "no output"
 	for line := range strings.Lines(words) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue

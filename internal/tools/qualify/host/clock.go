@@ -30,7 +30,7 @@ func (s system) clock(p processors, hypervisor string, k facts.KVM, certificate 
 	c.NotBefore, c.Because = notBefore(certificate)
 	var t unix.Timex
 	if _, err := unix.Adjtimex(&t); err != nil {
-		return c, fmt.Errorf("ask the kernel how its clock is kept (adjtimex): %w", err)
+		return c, fmt.Errorf("query clock synchronization (adjtimex): %w", err)
 	}
 	c.Synchronized = t.Status&unix.STA_UNSYNC == 0
 	c.ErrorMax = time.Duration(t.Maxerror) * time.Microsecond
@@ -60,5 +60,5 @@ func notBefore(certificate string) (time.Time, string) {
 	if err != nil {
 		return time.Time{}, ""
 	}
-	return info.ModTime(), "this program's file was written later"
+	return info.ModTime(), "the pollux binary was modified later"
 }

@@ -31,17 +31,17 @@ const (
 // runGuests has machines of our own run here, for runFor in all, with every number of processors that there is room for.
 func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Duration, k facts.KVM, processors int) {
 	if !k.Works() { // that was said
-		run.Add(facts.AskGuest(0).Skipped("there is no KVM that can run them"))
+		run.Add(facts.AskGuest(0).Skipped("KVM is not available"))
 		return
 	}
 	if runFor <= 0 {
-		run.Add(facts.AskGuest(0).NotDone("none was run, as ordered (--run-for 0)", "Give it some minutes: pollux qualify --run-for 5m.").Vital())
+		run.Add(facts.AskGuest(0).NotDone("skipped as requested (--run-for 0)", "Allow a few minutes: pollux qualify --run-for 5m.").Vital())
 		return
 	}
 	info := fields(s.text("proc/meminfo"), ":")
 	counts := guestSizes(processors, s.text("proc/loadavg"), kib(info["MemAvailable"]))
 	if len(counts) == 0 {
-		run.Add(facts.AskGuest(0).NotDone("there is no memory left for one", "Qualify this machine before it runs guests, or move some away.").Vital())
+		run.Add(facts.AskGuest(0).NotDone("not enough free memory for a test guest", "Qualify this host before it runs guests, or move some guests away.").Vital())
 		return
 	}
 	each := max(runFor/time.Duration(len(counts)), leastRunning)
@@ -66,7 +66,7 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 		return []report.Check{facts.Pause(figures)}, nil
 	}})
 	if processors < facts.EnoughProcessors {
-		run.Add(facts.AskThroughput.Skipped(fmt.Sprintf("both hosts of a pair on this one machine take %d processors", facts.EnoughProcessors)))
+		run.Add(facts.AskThroughput.Skipped(fmt.Sprintf("simulating a pair on this host requires %d CPUs", facts.EnoughProcessors)))
 		return
 	}
 	run.Do(ctx, steps.Step{Question: facts.AskThroughput, Limit: clusterTime, Run: func(ctx context.Context) ([]report.Check, error) {
@@ -75,7 +75,7 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 		case errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
 		case err != nil: // a host may be fit that lets nobody make a cluster of namespaces
-			return []report.Check{facts.AskThroughput.Warning("it could not be measured: "+err.Error(), "Run pollux bench --only P2a,P3 to see more.")}, nil //nolint:nilerr // the check tells of it
+			return []report.Check{facts.AskThroughput.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
 		}
 		return []report.Check{facts.Throughput(figures)}, nil
 	}})

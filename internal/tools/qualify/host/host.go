@@ -45,7 +45,7 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *re
 			return checks, err
 		}})
 	}
-	k, asked := facts.KVM{State: facts.KVMFails, Detail: "it does not answer"}, make(chan facts.KVM, 1)
+	k, asked := facts.KVM{State: facts.KVMFails, Detail: "not responding"}, make(chan facts.KVM, 1)
 	if o.Witness {
 		run.Add(facts.Witness(hypervisor))
 	} else {

@@ -65,7 +65,7 @@ func (s system) identity(name, version string, p processors) report.Machine {
 	release := fields(s.text("etc/os-release"), "=")
 	id := func(file string) string { return s.text("sys/class/dmi/id", file) }
 	return report.Machine{
-		Name: cmp.Or(name, hostname, "this machine"), Vendor: id("sys_vendor"), Product: id("product_name"), Serial: id("product_serial"),
+		Name: cmp.Or(name, hostname, "this host"), Vendor: id("sys_vendor"), Product: id("product_name"), Serial: id("product_serial"),
 		Firmware:  strings.TrimSpace(strings.Join([]string{id("bios_vendor"), id("bios_version"), id("bios_date")}, " ")),
 		Processor: p.name, Processors: p.count, MemoryBytes: kib(fields(s.text("proc/meminfo"), ":")["MemTotal"]),
 		Kernel: s.text("proc/sys/kernel/osrelease"), OperatingSystem: strings.Trim(release["PRETTY_NAME"], `"`), Version: version,

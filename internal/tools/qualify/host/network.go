@@ -113,10 +113,10 @@ func (s system) bridge(name string, link func(name, use string) facts.Link) fact
 	b := facts.Bridge{Name: name}
 	switch {
 	case !s.exists(interfaces, name):
-		b.Missing = "there is no such interface"
+		b.Missing = "no such interface"
 		return b
 	case !s.exists(interfaces, name, "bridge"):
-		b.Missing = "the interface is no bridge"
+		b.Missing = "the interface is not a bridge"
 		return b
 	}
 	at := func(file string) int64 { return s.number(interfaces, name, file) }

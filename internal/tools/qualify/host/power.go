@@ -24,7 +24,7 @@ func (s system) power(ctx context.Context, cfg *config.Config, armed bool) facts
 	}
 	// A driver without a description there is still a device.
 	if name := p.Watchdog; name != "" && p.Dogs == nil && s.exists(name) {
-		p.Dogs = append(p.Dogs, facts.Dog{Device: name, Identity: "its driver does not describe itself"})
+		p.Dogs = append(p.Dogs, facts.Dog{Device: name, Identity: "unidentified driver"})
 	}
 	for i := range p.Dogs {
 		p.Dogs[i].Ours = armed

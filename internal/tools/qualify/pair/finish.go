@@ -82,30 +82,30 @@ func (s *stage) resets(ctx context.Context) ([]report.Check, error) {
 			return []report.Check{askReset.Failed(fmt.Sprintf("%d of %d: %v", i+1, s.Rounds, err), lostAdvice(s.name))}, nil
 		}
 		took = append(took, time.Since(begun))
-		s.run.Tell("  %d of %d: on %s, answers after %s", i+1, s.Rounds, before.Primary, duration(float64(took[i].Milliseconds())))
+		s.run.Tell("  %d of %d: on %s, responding after %s", i+1, s.Rounds, before.Primary, duration(float64(took[i].Milliseconds())))
 		after, err := s.protected(ctx)
 		if err != nil {
 			return nil, err
 		}
 		switch {
 		case found != value:
-			return []report.Check{askReset.Failed(fmt.Sprintf("the guest holds %q where %q was acknowledged before it was reset", found, value),
-				"The disk under the guest loses what it was told to keep: qualify that host on its own (disk.durable).").Vital()}, nil
+			return []report.Check{askReset.Failed(fmt.Sprintf("the guest has %q, but %q was acknowledged before the reset", found, value),
+				"The host's storage loses flushed writes: qualify that host separately (disk.durable).").Vital()}, nil
 		case after.Primary != before.Primary:
-			return []report.Check{askReset.Warning(fmt.Sprintf("a reset was taken for a fault, and the guest went from %s to %s", before.Primary, after.Primary),
-				"Look at what keeps the hosts' processors busy.")}, nil
+			return []report.Check{askReset.Warning(fmt.Sprintf("a reset was mistaken for a fault, and the guest failed over from %s to %s", before.Primary, after.Primary),
+				"Check the CPU load on the hosts.")}, nil
 		}
 	}
 	t := survey.Summarize(took)
-	return []report.Check{askReset.Passed("protected all the time; it answers after " + spread(t)).
-		With(figure("until it answers", t, 0))}, nil
+	return []report.Check{askReset.Passed("protected throughout; responding after " + spread(t)).
+		With(figure("time to first reply", t, 0))}, nil
 }
 
 // booted waits until the guest answers that has booted since then, and tells what it holds.
 func (s *stage) booted(ctx context.Context, since time.Time) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, servedTime)
 	defer cancel()
-	last := errors.New("it has not booted again")
+	last := errors.New("the guest did not reboot")
 	for {
 		// Its own clock begins with its boot.
 		r, err := s.tell(ctx, bootDial, "LEDGER.TIME")
@@ -120,7 +120,7 @@ func (s *stage) booted(ctx context.Context, since time.Time) (string, error) {
 		select {
 		case <-time.After(bootEvery):
 		case <-ctx.Done():
-			return "", fmt.Errorf("it does not answer: %w", last)
+			return "", fmt.Errorf("the guest is not responding: %w", last)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (s *stage) tell(ctx context.Context, patience time.Duration, words ...strin
 	}
 	r, err := history.NewConn(c).Do(words...)
 	if err == nil && r.Type == history.ErrorReply {
-		err = fmt.Errorf("%s is answered with %s", words[0], r.Text)
+		err = fmt.Errorf("%s returned %s", words[0], r.Text)
 	}
 	return r, err
 }

@@ -37,7 +37,7 @@ func begin(ctx context.Context, c *console.Client, q console.TrialRequest) (*tri
 	go func() {
 		t.err = c.Trial(held, q)
 		close(t.over)
-		lost(fmt.Errorf("the guest is not kept any longer: %w", t.err))
+		lost(fmt.Errorf("the test guest's lease was lost: %w", t.err))
 	}()
 	return t, lives
 }
@@ -73,7 +73,7 @@ func (t *trial) end(ctx context.Context) error {
 		select {
 		case <-time.After(lookEvery):
 		case <-ctx.Done():
-			return fmt.Errorf("guest %s is not removed yet, which the hosts' daemons go on with: %w", t.name, err)
+			return fmt.Errorf("guest %s is not deleted yet; the daemons will finish deleting it: %w", t.name, err)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (t *trial) end(ctx context.Context) error {
 func (t *trial) await(ctx context.Context, limit time.Duration, what string, wanted func(*console.Guest) (bool, error)) (*console.Guest, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	last := "nobody has told of it"
+	last := "not reported by any host"
 	for {
 		asking, done := context.WithTimeout(ctx, answerTime)
 		g, err := t.client.Guest(asking, t.name)
@@ -105,7 +105,7 @@ func (t *trial) await(ctx context.Context, limit time.Duration, what string, wan
 			if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				return nil, err
 			}
-			return nil, fmt.Errorf("waited %v in vain until %s; the guest is %s", limit, what, last)
+			return nil, fmt.Errorf("timed out after %v waiting until %s; the guest is %s", limit, what, last)
 		}
 	}
 }

@@ -18,23 +18,23 @@ import (
 // The areas, as people find them in a report.
 const (
 	areaCluster    = "Cluster"
-	areaProcessors = "Processors of both"
-	areaLinks      = "Links between them"
-	areaClocks     = "Clocks beside each other"
-	areaRoom       = "Disks and room"
-	areaNetwork    = "Network of guests"
+	areaProcessors = "CPU compatibility"
+	areaLinks      = "Replication links"
+	areaClocks     = "Clock agreement"
+	areaRoom       = "Disks and capacity"
+	areaNetwork    = "Guest network"
 	areaTakeovers  = "Takeovers"
 )
 
 var (
 	askMembers   = report.Question{ID: "pair.members", Area: areaCluster, Title: "Members"}
 	askVersions  = report.Question{ID: "pair.versions", Area: areaCluster, Title: "Versions"}
-	askKeptOut   = report.Question{ID: "pair.kept-out", Area: areaCluster, Title: "Kept out"}
+	askKeptOut   = report.Question{ID: "pair.kept-out", Area: areaCluster, Title: "Quarantine"}
 	askClock     = report.Question{ID: "pair.clock", Area: areaClocks, Title: "Difference"}
 	askKept      = report.Question{ID: "pair.clock.kept", Area: areaClocks, Title: "Synchronization"}
 	askClockRate = report.Question{ID: "pair.clock.rate", Area: areaClocks, Title: "Rates"}
 	askFlush     = report.Question{ID: "pair.disk", Area: areaRoom, Title: "Flushes"}
-	askDiskRoom  = report.Question{ID: "pair.disk.room", Area: areaRoom, Title: "Room on disk"}
+	askDiskRoom  = report.Question{ID: "pair.disk.room", Area: areaRoom, Title: "Disk space"}
 	askMemory    = report.Question{ID: "pair.memory", Area: areaRoom, Title: "Memory"}
 )
 
@@ -51,20 +51,20 @@ func judgeMembers(s *console.ClusterStatus, out []pact.Out, here, there string) 
 
 func judgeQuorum(s *console.ClusterStatus) report.Check {
 	q := s.Quorum
-	seen := fmt.Sprintf("%d of %d voters answer", q.Reachable, q.Voters)
+	seen := fmt.Sprintf("%d of %d voters are reachable", q.Reachable, q.Voters)
 	witness := slices.ContainsFunc(s.Members, func(m console.Member) bool { return m.Role == "witness" })
 	switch {
 	case !q.Healthy:
-		return askMembers.Failed(seen+": nothing can be decided", "Bring the missing voters back (pollux status names them).")
+		return askMembers.Failed(seen+": no quorum", "Bring the missing voters back online (pollux status lists them).")
 	case !witness && len(s.Members) < 3:
-		return askMembers.Failed(seen+", and no witness is there: where a host is lost, nobody can decide that the other one takes over",
-			"Let a witness join, a small machine elsewhere: pollux token w --role witness.")
+		return askMembers.Failed(seen+", and there is no witness: failover is impossible if a host fails",
+			"Add a witness on a small, separate server: pollux token w --role witness.")
 	case q.Tolerates == 0:
-		return askMembers.Failed(seen+": the next loss of one leaves no majority", "Bring the missing voters back, or let another witness join.")
+		return askMembers.Failed(seen+": one more failure loses quorum", "Bring the missing voters back online, or add another witness.")
 	case !witness:
-		return askMembers.Warning(seen+", none is a witness: the loss of a host can cost an election", "Let a witness join: pollux token w --role witness.")
+		return askMembers.Warning(seen+", none is a witness: a host failure may require an election", "Add a witness: pollux token w --role witness.")
 	}
-	return askMembers.Passed(seen + ", a witness among them")
+	return askMembers.Passed(seen + ", including a witness")
 }
 
 func judgeVersions(members []console.Member) report.Check {
@@ -75,8 +75,8 @@ func judgeVersions(members []console.Member) report.Check {
 		same = same && m.Version == members[0].Version
 	}
 	if !same {
-		return askVersions.Failed("they differ: "+strings.Join(all, ", "),
-			"Bring all members to the same version, one after another. Guests go on meanwhile.")
+		return askVersions.Failed("versions differ: "+strings.Join(all, ", "),
+			"Upgrade all members to the same version, one at a time. Guests keep running.")
 	}
 	return askVersions.Passed(members[0].Version + " on all members")
 }
@@ -97,9 +97,9 @@ func judgeClocks(a, b *console.Survey) []report.Check {
 			loose = append(loose, s.Host)
 		}
 	}
-	kept := askKept.Passed("both clocks are kept")
+	kept := askKept.Passed("both clocks are synchronized")
 	if len(loose) > 0 {
-		kept = askKept.Warning("no time service keeps the clock of "+strings.Join(loose, " and "),
+		kept = askKept.Warning("the clock is not synchronized on "+strings.Join(loose, " and "),
 			"Install an NTP client there (Debian: apt install chrony), with the same time servers as on the other members.")
 	}
 	return []report.Check{judgeClock(a.Host, b.Host, b.Clock), kept}
@@ -107,41 +107,41 @@ func judgeClocks(a, b *console.Survey) []report.Check {
 
 func judgeClock(here, there string, c *hostinfo.Clock) report.Check {
 	if c == nil {
-		return askClock.NotDone(there+" has not told its time", "Look at its daemon's log.")
+		return askClock.NotDone(there+" did not report its time", "Check its daemon log.")
 	}
-	const advice = "Compare both with a clock that is right (date -u), set the one that is wrong, and have an NTP client keep it (Debian: apt install chrony)."
+	const advice = "Compare both with an accurate clock (date -u), correct the wrong one, and install an NTP client (Debian: apt install chrony)."
 	direction := "ahead of"
 	if c.AheadMs < 0 {
 		direction = "behind"
 	}
 	off := math.Abs(c.AheadMs)
-	seen := fmt.Sprintf("the clock of %s is %s %s that of %s, give or take %s", there, duration(off), direction, here, duration(c.WithinMs))
+	seen := fmt.Sprintf("the clock of %s is %s %s that of %s, ± %s", there, duration(off), direction, here, duration(c.WithinMs))
 	switch certain := off - c.WithinMs; {
 	case certain > clockBadMs:
-		return askClock.Failed(seen+": the hosts' event logs contradict each other, and a guest that starts anew on the other host finds another time", advice)
+		return askClock.Failed(seen+": the hosts' event logs are inconsistent, and a guest restarted on the other host sees a different time", advice)
 	case certain > clockGoodMs:
-		return askClock.Warning(seen+": events of both hosts can't be brought into their order", advice)
+		return askClock.Warning(seen+": events from the two hosts cannot be ordered reliably", advice)
 	}
 	return askClock.Passed(seen)
 }
 
 func judgeClockRate(here, there string, first, last *hostinfo.Clock) report.Check {
 	if first == nil || last == nil {
-		return askClockRate.NotDone(there+" has not told its time", "Look at its daemon's log.")
+		return askClockRate.NotDone(there+" did not report its time", "Check its daemon log.")
 	}
 	ppm, within := survey.RatePPM(first, last)
 	if within > rateCoarsest {
-		return askClockRate.Skipped(fmt.Sprintf("it could only be told within %.0f ppm", within))
+		return askClockRate.Skipped(fmt.Sprintf("the measurement is only accurate to %.0f ppm", within))
 	}
 	direction := "faster"
 	if ppm < 0 {
 		direction = "slower"
 	}
-	seen := fmt.Sprintf("the clock of %s runs %.1f ppm %s than that of %s, give or take %.1f", there, math.Abs(ppm), direction, here, within)
-	const advice = "One of the kernels has taken the wrong rate for its time stamp counter: pollux qualify on each host tells which (clock.rate). Update its firmware and kernel."
+	seen := fmt.Sprintf("the clock of %s runs %.1f ppm %s than that of %s, ± %.1f", there, math.Abs(ppm), direction, here, within)
+	const advice = "One kernel miscalibrated its TSC frequency: run pollux qualify on each host to find which (clock.rate). Update its firmware and kernel."
 	switch certain := math.Abs(ppm) - within; {
 	case certain > rateBadPPM:
-		return askClockRate.Failed(seen+": a guest's clock runs differently after each takeover, faster than time services correct it", advice)
+		return askClockRate.Failed(seen+": a guest's clock rate changes at each failover by more than NTP can correct", advice)
 	case certain > rateGoodPPM:
 		return askClockRate.Warning(seen, advice)
 	}
@@ -166,7 +166,7 @@ func judgeDisks(hosts ...*console.Survey) []report.Check {
 
 func judgeDisk(ask report.Question, s *console.Survey) report.Check {
 	if s.Problem != "" {
-		return ask.Failed(s.Problem, "Put right what the message names.")
+		return ask.Failed(s.Problem, "Fix the reported problem.")
 	}
 	f := s.Flush
 	where := s.StateDir
@@ -175,12 +175,12 @@ func judgeDisk(ask report.Question, s *console.Survey) report.Check {
 	}
 	seen := fmt.Sprintf("a write to %s is durable after %s", where, spread(f))
 	figure := figure("flush", f, flushGoodMs)
-	const advice = "Find what keeps the disk busy, or give state_dir a faster one: an SSD with power-loss protection, or a controller with a protected cache."
+	const advice = "Find the source of the disk load, or move state_dir to faster storage: an SSD with power-loss protection, or a controller with a protected cache."
 	switch {
 	case f.P50 > flushBadMs || f.Worst > flushWorstBadMs:
-		return ask.Failed(seen+": takeovers wait for it", advice).With(figure)
+		return ask.Failed(seen+": failover waits for this write", advice).With(figure)
 	case f.P50 > flushGoodMs || f.Worst > flushWorstGoodMs:
-		return ask.Warning(seen+": takeovers take that much longer", advice).With(figure)
+		return ask.Warning(seen+": this adds to the failover time", advice).With(figure)
 	}
 	return ask.Passed(seen).With(figure)
 }
@@ -200,12 +200,12 @@ func judgeRoom(hosts ...*console.Survey) []report.Check {
 		memory, disk := askMemory, askDiskRoom
 		memory.Machine, disk.Machine = s.Host, s.Host
 		if seen := plain.Size(s.MemoryAvailableBytes) + " available"; s.MemoryAvailableBytes < trialMemory+s.MemoryBytes/memoryShare {
-			checks = append(checks, memory.NotDone(seen+": too little for one more guest, however small", "Move a guest away, or give the host more memory, then run it again."))
+			checks = append(checks, memory.NotDone(seen+": not enough for even a small additional guest", "Move a guest away or add memory, then run it again."))
 		} else {
 			checks = append(checks, memory.Passed(seen))
 		}
 		if seen := fmt.Sprintf("%s free in %s", plain.Size(s.StateFreeBytes), s.StateDir); s.StateFreeBytes < trialDisk {
-			checks = append(checks, disk.NotDone(seen+": too little for one more guest", "Make room there. What deleted guests have left lies in "+s.StateDir+"/deleted."))
+			checks = append(checks, disk.NotDone(seen+": not enough for another guest", "Free up disk space. Disks of deleted guests are in "+s.StateDir+"/deleted."))
 		} else {
 			checks = append(checks, disk.Passed(seen))
 		}

@@ -67,7 +67,7 @@ func TestMembers(t *testing.T) {
 		{"no witness", nil, func(s *console.ClusterStatus) { s.Members, s.Quorum.Tolerates = s.Members[:2], 0 }, []answer{{"failed pair.members", "--role witness"}}},
 		{"a third host instead of it", nil, func(s *console.ClusterStatus) { s.Members[2].Role = "host" }, []answer{{"warning pair.members", "an election"}}},
 		{"one voter is away", nil, func(s *console.ClusterStatus) { s.Quorum.Reachable, s.Quorum.Tolerates = 2, 0 }, []answer{{"failed pair.members", "2 of 3"}}},
-		{"no majority", nil, func(s *console.ClusterStatus) { s.Quorum = console.Quorum{Voters: 3, Reachable: 1, Needed: 2} }, []answer{{"failed pair.members", "nothing can be decided"}}},
+		{"no majority", nil, func(s *console.ClusterStatus) { s.Quorum = console.Quorum{Voters: 3, Reachable: 1, Needed: 2} }, []answer{{"failed pair.members", "no quorum"}}},
 		{"an old witness", nil, func(s *console.ClusterStatus) { s.Members[2].Version = "1" }, []answer{{"failed pair.versions", "a 2, b 2, w 1"}}},
 		{"a host that flaps", out, func(*console.ClusterStatus) {}, []answer{{"failed pair.kept-out", "pollux member reset b"}}},
 	} {
@@ -87,8 +87,8 @@ func TestWhichHost(t *testing.T) {
 		code console.Code
 		says string
 	}{
-		{s, "b", "", ""}, {s, "a", console.CodeInvalid, "is this host"}, {s, "w", console.CodeInvalid, "there are [b]"}, {s, "c", console.CodeInvalid, "there are [b]"},
-		{&alone, "b", console.CodeInvalid, "no other host"}, {&witness, "b", console.CodeRefused, "on one of the two hosts"},
+		{s, "b", "", ""}, {s, "a", console.CodeInvalid, "is this host"}, {s, "w", console.CodeInvalid, "choose from [b]"}, {s, "c", console.CodeInvalid, "choose from [b]"},
+		{&alone, "b", console.CodeInvalid, "the only host"}, {&witness, "b", console.CodeRefused, "on one of the two hosts"},
 	} {
 		err := check(c.s, c.with)
 		if c.code == "" && err == nil {
@@ -133,9 +133,9 @@ func TestProcessors(t *testing.T) {
 		{"neither has AVX-512", "0x1", all(func(p map[string]*policy) {
 			p["x86-64-v4"].here, p["x86-64-v4"].there, p["x86-64-v4"].both, p["x86-64-v4"].back = no, no, no, no
 		}), nil},
-		{"an older one", "0x1", all(older), []answer{{"warning pair.cpu.host", "to guests: b lacks avx512f; a lacks virt_ssbd"}, {"warning pair.cpu.level", "x86-64-v4 is a's alone"}}},
+		{"an older one", "0x1", all(older), []answer{{"warning pair.cpu.host", "to guests: b lacks avx512f; a lacks virt_ssbd"}, {"warning pair.cpu.level", "x86-64-v4 is supported only by a"}}},
 		{"an older microcode", "0x0", all(func(map[string]*policy) {}), []answer{{"warning pair.cpu.kernel", "microcode 0x1 and 0x0"}}},
-		{"another maker", "0x1", all(func(p map[string]*policy) { older(p); p["pair"].both = no }), []answer{{"failed pair.cpu", "processors of one maker"}}},
+		{"another maker", "0x1", all(func(p map[string]*policy) { older(p); p["pair"].both = no }), []answer{{"failed pair.cpu", "CPUs from the same vendor"}}},
 	} {
 		expect(t, c.name, judgeProcessors(s(c.microcode), "a", "b", c.policies), c.want...)
 	}
@@ -161,7 +161,7 @@ func TestKVM(t *testing.T) {
 	expect(t, "on both", judgeKVM(host("a"), host("b")))
 	expect(t, "not on one", judgeKVM(host("a"), host("b", none)), answer{"failed pair.kvm", "/dev/kvm: no such file"}, answer{"skipped pair.cpu", "KVM"})
 	expect(t, "on neither", judgeKVM(host("a", none), host("b", none)), answer{"failed pair.kvm", ""}, answer{"failed pair.kvm", ""}, answer{"skipped pair.cpu", "KVM"})
-	if c := judgeKVM(host("a"), host("b", none))[0]; c.Machine != "b" || !strings.Contains(c.Advice, "daemon of b") {
+	if c := judgeKVM(host("a"), host("b", none))[0]; c.Machine != "b" || !strings.Contains(c.Advice, "daemon on b") {
 		t.Errorf("%+v does not name b", c)
 	}
 }
@@ -180,7 +180,7 @@ func TestClocks(t *testing.T) {
 	} {
 		expect(t, c.name, judgeClocks(host("a"), host("b", func(s *console.Survey) { s.Clock = &c.clock })), c.want...)
 	}
-	expect(t, "without a time service", judgeClocks(host("a", func(s *console.Survey) { s.Synchronized = false }), host("b")), answer{"warning pair.clock.kept", "clock of a"})
+	expect(t, "without a time service", judgeClocks(host("a", func(s *console.Survey) { s.Synchronized = false }), host("b")), answer{"warning pair.clock.kept", "not synchronized on a"})
 
 	const minute = 60_000_000_000
 	for _, c := range []struct {
@@ -233,11 +233,11 @@ func TestLinks(t *testing.T) {
 		{"a good one", with(func(*console.LinkGauge) {}), nil},
 		{"a cut one", with(func(g *console.LinkGauge) { g.Problem = "nothing arrives: i/o timeout" }), []answer{{"failed pair.link", "eth1 of a and eth1 of b"}}},
 		{"the second one is cut", with(func(g *console.LinkGauge) { g.Link, g.Problem = 1, "nothing arrives" }), []answer{{"failed pair.link", "eth2 of a"}}},
-		{"a switch without jumbo frames", with(func(g *console.LinkGauge) { g.PacketBytes = 1496 }), []answer{{"failed pair.link.mtu", "more than 1496 bytes vanish"}}},
-		{"over another link", with(func(g *console.LinkGauge) { g.By = "10.2.0.1" }), []answer{{"failed pair.link", "leaves by 10.2.0.1"}}},
+		{"a switch without jumbo frames", with(func(g *console.LinkGauge) { g.PacketBytes = 1496 }), []answer{{"failed pair.link.mtu", "larger than 1496 bytes are dropped in transit"}}},
+		{"over another link", with(func(g *console.LinkGauge) { g.By = "10.2.0.1" }), []answer{{"failed pair.link", "is routed through 10.2.0.1"}}},
 		{"to another town", with(func(g *console.LinkGauge) { g.RoundTrip.P50 = 4 }), []answer{{"warning pair.link.round-trip", "4 ms"}}},
 		{"to another continent", with(func(g *console.LinkGauge) { g.RoundTrip.P50 = 90 }), []answer{{"failed pair.link.round-trip", "timeouts.silence"}}},
-		{"100 Mbit/s back", with(func(g *console.LinkGauge) { g.InBytes = 11e6 }), []answer{{"warning pair.link.rate", "11 MB/s back"}}},
+		{"100 Mbit/s back", with(func(g *console.LinkGauge) { g.InBytes = 11e6 }), []answer{{"warning pair.link.rate", "11 MB/s inbound"}}},
 	} {
 		expect(t, c.name, judgeLink(host("a"), host("b"), c.g), c.want...)
 	}
@@ -246,7 +246,7 @@ func TestLinks(t *testing.T) {
 
 	one := func(s *console.Survey) { s.Links = s.Links[:1] }
 	expect(t, "two links", judgeLinks(host("a"), host("b"), []console.LinkGauge{good, good}))
-	expect(t, "one link", judgeLinks(host("a", one), host("b", one), []console.LinkGauge{good}), answer{"warning pair.links", "one link only"})
+	expect(t, "one link", judgeLinks(host("a", one), host("b", one), []console.LinkGauge{good}), answer{"warning pair.links", "only one link"})
 	expect(t, "not as many", judgeLinks(host("a"), host("b", one), []console.LinkGauge{good}), answer{"failed pair.links", "a has 2 replication links, b 1"})
 }
 
@@ -263,7 +263,7 @@ func TestNetwork(t *testing.T) {
 	}{
 		{"a named one", host("a"), host("b"), "", nil, "lan", nil},
 		{"that of the guests", host("a", lan(br0, br1)), host("b", lan(br0, br1)), "", []string{"br1"}, "br1", nil},
-		{"one that leads out", host("a", lan(hostinfo.Network{Name: "br0", Bridge: "br0", MTU: 1500, Cut: "no cable is on the bridge"}, br1)), host("b", lan(br0, br1)), "", nil, "br1", nil},
+		{"one that leads out", host("a", lan(hostinfo.Network{Name: "br0", Bridge: "br0", MTU: 1500, Cut: "the bridge has no uplink"}, br1)), host("b", lan(br0, br1)), "", nil, "br1", nil},
 		{"the wanted one", host("a", lan(br0, br1)), host("b", lan(br0, br1)), "br1", []string{"br0"}, "br1", nil},
 		{"no carrier", host("a", lan(br0)), host("b", lan(hostinfo.Network{Name: "br0", Bridge: "br0", MTU: 1500, Cut: "no carrier on eth0"})), "", nil, "br0",
 			[]answer{{"warning pair.bridge", "br0 of b: no carrier on eth0"}}},
@@ -271,7 +271,7 @@ func TestNetwork(t *testing.T) {
 		{"none in common", host("a", lan(br0)), host("b", lan(br1)), "", nil, "", []answer{{"failed pair.bridge", "b has no bridge br0"}}},
 		{"none at all", host("a", lan()), host("b", lan()), "", nil, "", []answer{{"failed pair.bridge", "[bridges]"}}},
 		{"a wrong name in the configuration", host("a"), host("b", lan(hostinfo.Network{Name: "lan", Bridge: "br7", Missing: true}, br0)), "lan", nil, "",
-			[]answer{{"failed pair.bridge", "b has no bridge br7, which is to be its lan"}}},
+			[]answer{{"failed pair.bridge", "b has no bridge br7, which is configured as lan"}}},
 	} {
 		n, checks := judgeNetwork(c.a, c.b, c.wanted, c.used)
 		if n.Name != c.is {
@@ -296,8 +296,8 @@ func TestTakeovers(t *testing.T) {
 	}{
 		{"quick", rounds("decide", 20, 22, 29, 25, 300), nil},
 		{"a slow decision", rounds("decide", 80, 90, 85, 20, 300), []answer{{"warning takeover.killed", "fast flushes"}}},
-		{"a slow host", rounds("activate", 80, 90, 85), []answer{{"warning takeover.killed", "processors busy"}}},
-		{"for no known reason", []round{{silentMs: 80}}, []answer{{"warning takeover.killed", "processors busy"}}},
+		{"a slow host", rounds("activate", 80, 90, 85), []answer{{"warning takeover.killed", "CPU load"}}},
+		{"for no known reason", []round{{silentMs: 80}}, []answer{{"warning takeover.killed", "CPU load"}}},
 	} {
 		check := judgeTakeover(ask, 30, c.rounds)
 		expect(t, c.name, []report.Check{check}, c.want...)
@@ -315,8 +315,8 @@ func TestOrdersGetLost(t *testing.T) {
 		want answer
 	}{
 		{fmt.Errorf("%w on b: it takes Linux 6.6", errNotHere), answer{"skipped takeover.killed", "on b"}},
-		{fmt.Errorf("%w: connection reset by peer", errNotOrdered), answer{"open takeover.killed", "2 of 5: the hosts' daemons do not answer in time"}},
-		{errors.New("waited 1m0s in vain until the other host had taken over"), answer{"failed takeover.killed", "pollux events --guest g"}},
+		{fmt.Errorf("%w: connection reset by peer", errNotOrdered), answer{"open takeover.killed", "2 of 5: the hosts' daemons did not respond in time"}},
+		{errors.New("timed out after 1m0s waiting until the other host had taken over"), answer{"failed takeover.killed", "pollux events --guest g"}},
 	} {
 		expect(t, c.err.Error(), []report.Check{judgeMissed(ask, "g", "2 of 5", c.err)}, c.want)
 	}
@@ -355,7 +355,7 @@ func TestHistory(t *testing.T) {
 			s.report.LostWrites, s.report.Linearizable, s.report.Findings = 1, history.NotLinearizable, []string{"key x"}
 		}), []answer{{"failed takeover.history", "1 acknowledged writes lost"}}},
 		{"a reset", with(func(s *seen) { s.resets = 2 }), []answer{{"failed takeover.history", "No write was lost"}}},
-		{"a request without a reply", with(func(s *seen) { s.stuck = true }), []answer{{"failed takeover.history", "never got its reply"}}},
+		{"a request without a reply", with(func(s *seen) { s.stuck = true }), []answer{{"failed takeover.history", "never received a reply"}}},
 		{"not read again", with(func(s *seen) { s.unread = errors.New("no route") }), []answer{{"open takeover.history", "no route"}}},
 		{"out of time", with(func(s *seen) { s.report.Linearizable = history.Undecided }), []answer{{"warning takeover.history", "fewer --rounds"}}},
 	} {
@@ -374,7 +374,7 @@ func TestBusy(t *testing.T) {
 		says string
 	}{
 		{g("ehr", "protected", "a", "b"), ""}, {g("ehr", "solo", "a", "b"), ""}, {g("ehr", "syncing", "c", "d"), ""},
-		{g("ehr", "syncing", "b", "c"), "ehr is being filled"}, {g(old, "stopping", "a", "b"), fmt.Sprintf("%s of another", old)},
+		{g("ehr", "syncing", "b", "c"), "ehr is synchronizing"}, {g(old, "stopping", "a", "b"), fmt.Sprintf("%s from another", old)},
 	} {
 		if got := busy([]console.Guest{c.g}, "a", "b"); c.says == "" && got != "" || !strings.Contains(got, c.says) {
 			t.Errorf("%s, %s on %v: %q", c.g.Name, c.g.State, c.g.Spec.Hosts, got)

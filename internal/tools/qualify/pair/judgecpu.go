@@ -12,8 +12,8 @@ import (
 
 var (
 	askKVM     = report.Question{ID: "pair.kvm", Area: areaProcessors, Title: "KVM"}
-	askPolicy  = report.Question{ID: "pair.cpu", Area: areaProcessors, Title: "What guests can see"}
-	askHostCPU = report.Question{ID: "pair.cpu.host", Area: areaProcessors, Title: "Guests with all features"}
+	askPolicy  = report.Question{ID: "pair.cpu", Area: areaProcessors, Title: "Common CPU features"}
+	askHostCPU = report.Question{ID: "pair.cpu.host", Area: areaProcessors, Title: "Guests with --cpu host"}
 	askLevels  = report.Question{ID: "pair.cpu.level", Area: areaProcessors, Title: "Levels"}
 	askKernels = report.Question{ID: "pair.cpu.kernel", Area: areaProcessors, Title: "Kernel and microcode"}
 )
@@ -25,11 +25,11 @@ func judgeKVM(hosts ...*console.Survey) (none []report.Check) {
 			ask := askKVM
 			ask.Machine = s.Host
 			none = append(none, ask.Failed("no guest can run there: "+s.NoGuests,
-				fmt.Sprintf("Put right what the message names, and start the daemon of %[1]s anew. `pollux qualify` on %[1]s alone tells more.", s.Host)).Vital())
+				fmt.Sprintf("Fix the reported problem and restart the daemon on %[1]s. Run `pollux qualify` on %[1]s for details.", s.Host)).Vital())
 		}
 	}
 	if none != nil {
-		none = append(none, askPolicy.Skipped("it takes KVM on both hosts"))
+		none = append(none, askPolicy.Skipped("requires KVM on both hosts"))
 	}
 	return none
 }
@@ -50,29 +50,29 @@ func judgeProcessors(s *console.ClusterStatus, here, there string, policies []po
 		case "pair":
 			if p.both != nil {
 				return []report.Check{askPolicy.Failed("no guest can run on both: "+reason(p.both),
-					"Make a pair of hosts with processors of one maker, best of the same model.").Vital()}
+					"Pair hosts with CPUs from the same vendor, preferably the same model.").Vital()}
 			}
 			checks = append(checks, askPolicy.Passed("guests can run on both (--cpu pair)"))
 		case "host":
 			if why := reasons(p.both, p.back); why != "" {
-				checks = append(checks, askHostCPU.Warning("the processors are not the same to guests: "+why,
-					"Leave guests at --cpu pair, the default. Guests with all features of a host take two with the same processor model, kernel, microcode and firmware settings; see pollux cpu."))
+				checks = append(checks, askHostCPU.Warning("the CPUs offer different features to guests: "+why,
+					"Keep the default, --cpu pair. --cpu host requires the same CPU model, kernel, microcode and firmware settings on both hosts; see pollux cpu."))
 			} else {
-				checks = append(checks, askHostCPU.Passed("either host has all that the other one shows its guests (--cpu host)"))
+				checks = append(checks, askHostCPU.Passed("both hosts offer the same features to guests (--cpu host)"))
 			}
 		default:
 			if p.both == nil {
 				level = p.name
 			} else if p.here == nil || p.there == nil {
-				alone = fmt.Sprintf("%s is %s's alone: %s", p.name, map[bool]string{true: here, false: there}[p.here == nil], reason(p.both))
+				alone = fmt.Sprintf("%s is supported only by %s: %s", p.name, map[bool]string{true: here, false: there}[p.here == nil], reason(p.both))
 			}
 		}
 	}
 	switch {
 	case alone != "":
-		checks = append(checks, askLevels.Warning(alone, "Leave guests at --cpu pair, or take a level that both have. An older processor, firmware settings or kernel parameters may be the reason; see pollux cpu."))
+		checks = append(checks, askLevels.Warning(alone, "Keep --cpu pair, or choose a level that both support. The cause may be an older CPU, firmware settings or kernel parameters; see pollux cpu."))
 	case level != "":
-		checks = append(checks, askLevels.Passed("both have "+level))
+		checks = append(checks, askLevels.Passed("both support "+level))
 	}
 	return append(checks, judgeKernels(s.Members, here, there))
 }
@@ -94,7 +94,7 @@ func judgeKernels(members []console.Member, here, there string) report.Check {
 		differ = append(differ, fmt.Sprintf("microcode %s and %s", a.Microcode, b.Microcode))
 	}
 	if differ != nil {
-		return askKernels.Warning(strings.Join(differ, "; "), "Bring both hosts to the same versions, one after the other: guests can be shown the most then.")
+		return askKernels.Warning(strings.Join(differ, "; "), "Update both hosts to the same versions, one at a time, so that guests get the most CPU features.")
 	}
 	return askKernels.Passed(strings.TrimSuffix(strings.TrimSpace("the same: "+a.Kernel+", microcode "+a.Microcode), ", microcode"))
 }

@@ -35,12 +35,12 @@ func judgeLink(a, b *console.Survey, g *console.LinkGauge) []report.Check {
 	ends := fmt.Sprintf("%s of %s and %s of %s", end(a, g.Link), a.Host, end(b, g.Link), b.Host)
 	if g.Problem != "" {
 		return []report.Check{link.Failed(fmt.Sprintf("from %s to %s: %s", g.From, g.To, g.Problem),
-			fmt.Sprintf("Look at cables, switch and firewall between %s: all TCP ports must be open there. The addresses of a link are in one network, which no other link has.", ends))}
+			fmt.Sprintf("Check the cables, switch and firewall between %s: all TCP ports must be open. Each link needs its own subnet containing both of its addresses.", ends))}
 	}
 	var checks []report.Check
 	if g.By != "" {
-		checks = append(checks, link.Failed(fmt.Sprintf("what is sent to %s leaves by %s, and not by %s", g.To, g.By, g.From),
-			"Give each link a network of its own: its two addresses, and no other link's, are in it."))
+		checks = append(checks, link.Failed(fmt.Sprintf("traffic to %s is routed through %s instead of %s", g.To, g.By, g.From),
+			"Put the two addresses of each link in a separate subnet."))
 	} else {
 		checks = append(checks, link.Passed(fmt.Sprintf("%s and %s reach each other", g.From, g.To)))
 	}
@@ -59,14 +59,14 @@ func end(s *console.Survey, link int) string {
 }
 
 func judgePackets(ask report.Question, a, b *console.Survey, g *console.LinkGauge, ends string) report.Check {
-	advice := fmt.Sprintf("Give %s, and every switch and tunnel between them, the same MTU.", ends)
+	advice := fmt.Sprintf("Set the same MTU on %s, and on every switch and tunnel between them.", ends)
 	if g.PacketBytes < g.MTU {
-		return ask.Failed(fmt.Sprintf("packets of more than %d bytes vanish on the way, and the interfaces send up to %d", g.PacketBytes, g.MTU), advice)
+		return ask.Failed(fmt.Sprintf("packets larger than %d bytes are dropped in transit, but the interfaces send up to %d", g.PacketBytes, g.MTU), advice)
 	}
 	if g.Link < len(a.Links) && g.Link < len(b.Links) && a.Links[g.Link].MTU != b.Links[g.Link].MTU {
 		return ask.Warning(fmt.Sprintf("%d bytes at %s, %d at %s: the smaller one is used", a.Links[g.Link].MTU, a.Host, b.Links[g.Link].MTU, b.Host), advice)
 	}
-	return ask.Passed(fmt.Sprintf("packets of %d bytes pass both ways", g.PacketBytes))
+	return ask.Passed(fmt.Sprintf("packets of %d bytes pass in both directions", g.PacketBytes))
 }
 
 func judgeRoundTrip(ask report.Question, t hostinfo.Times, silenceMs float64) report.Check {
@@ -74,8 +74,8 @@ func judgeRoundTrip(ask report.Question, t hostinfo.Times, silenceMs float64) re
 	f := figure("round trip", t, roundTripGoodMs)
 	switch {
 	case t.P50 > silenceMs/2:
-		return ask.Failed(fmt.Sprintf("%s: a host that is silent for %s counts as lost", seen, duration(silenceMs)),
-			"Find what holds packets up, use a link without routers, or raise timeouts.silence on both hosts.").With(f)
+		return ask.Failed(fmt.Sprintf("%s: a host that does not respond for %s is considered failed", seen, duration(silenceMs)),
+			"Find the cause of the latency, use a link without routers, or raise timeouts.silence on both hosts.").With(f)
 	case t.P50 > roundTripGoodMs:
 		return ask.Warning(seen+": every reply of a protected guest takes that much longer", "Use a direct link between the hosts, or one with fewer switches and no router.").With(f)
 	}
@@ -86,11 +86,11 @@ func judgeRate(ask report.Question, g *console.LinkGauge) report.Check {
 	const mega = 1e6
 	target := linkGoodBytes / mega
 	slower := min(g.OutBytes, g.InBytes)
-	seen := fmt.Sprintf("%.0f MB/s there, %.0f MB/s back", g.OutBytes/mega, g.InBytes/mega)
-	f := report.Figure{Name: "slower way", Unit: "MB/s", Value: slower / mega, Target: &target, AtLeast: true}
+	seen := fmt.Sprintf("%.0f MB/s outbound, %.0f MB/s inbound", g.OutBytes/mega, g.InBytes/mega)
+	f := report.Figure{Name: "slower direction", Unit: "MB/s", Value: slower / mega, Target: &target, AtLeast: true}
 	if slower < linkGoodBytes {
-		return ask.Warning(fmt.Sprintf("%s: a guest of 64 GiB is filled in %.0f minutes at best", seen, float64(64<<30)/slower/60),
-			"Look at what speed the interfaces have agreed on (ethtool), and at what else uses the link. Guests that write much want 10 Gbit/s.").With(f)
+		return ask.Warning(fmt.Sprintf("%s: the initial sync of a 64 GiB guest takes at least %.0f minutes", seen, float64(64<<30)/slower/60),
+			"Check the negotiated speed (ethtool) and other traffic on the link. Write-intensive guests need 10 Gbit/s.").With(f)
 	}
 	return ask.Passed(seen).With(f)
 }
@@ -106,17 +106,17 @@ func judgeLinks(a, b *console.Survey, gauges []console.LinkGauge) []report.Check
 	switch {
 	case len(a.Links) != len(b.Links):
 		return []report.Check{askLinks.Failed(fmt.Sprintf("%s has %d replication links, %s %d", a.Host, len(a.Links), b.Host, len(b.Links)),
-			"List the same links in replication_addresses of both hosts, in the same order, and start the daemons anew.")}
+			"List the same links in the same order in replication_addresses on both hosts, and restart the daemons.")}
 	case works > 1:
 		return []report.Check{askLinks.Passed(fmt.Sprintf("%d links work, and one is enough", works))}
 	case len(a.Links) > 1:
 		return nil // that links have failed was said
 	}
-	return []report.Check{askLinks.Warning("there is one link only: where it fails, guests are without protection until it is repaired",
-		"Join the hosts by a second link, and name its addresses in replication_addresses.")}
+	return []report.Check{askLinks.Warning("only one link: if it fails, guests are unprotected until it is repaired",
+		"Connect the hosts with a second link, and add its addresses to replication_addresses.")}
 }
 
-var askBridge = report.Question{ID: "pair.bridge", Area: areaNetwork, Title: "Bridge of both"}
+var askBridge = report.Question{ID: "pair.bridge", Area: areaNetwork, Title: "Common bridge"}
 
 // judgeNetwork chooses the network for a guest of both hosts: the one that is wanted, else one that their guests use, that
 // leads out of both, or that the configurations name. An empty name: there is none.
@@ -141,7 +141,7 @@ func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.
 				if m.n.Missing {
 					lack := fmt.Sprintf("%s has no bridge %s", m.host, m.n.Bridge)
 					if m.n.Bridge != name {
-						lack += ", which is to be its " + name
+						lack += ", which is configured as " + name
 					}
 					lacks = append(lacks, lack)
 				}
@@ -173,12 +173,13 @@ func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.
 		}
 	}
 	if points < 0 {
-		seen := "no bridge of one name is on both hosts"
+		seen := "the hosts have no bridge name in common"
 		if len(lacks) > 0 {
 			seen += ": " + strings.Join(lacks, "; ")
 		}
 		return hostinfo.Network{}, []report.Check{askBridge.Failed(seen,
-			"Make the missing bridge in the system's network configuration, with the network card for guests on it, or map the name to the host's own bridge under [bridges] in its configuration.").Vital()}
+			"Create the missing bridge in the system's network configuration and attach the NIC for guest traffic, or map the name to an existing "+
+				"bridge under [bridges] in the host's configuration.").Vital()}
 	}
 	var cut []string
 	for _, s := range []*console.Survey{a, b} {
@@ -188,11 +189,11 @@ func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.
 	}
 	if cut != nil {
 		return best, []report.Check{askBridge.Warning(fmt.Sprintf("%s, but %s", best.Name, strings.Join(cut, "; ")),
-			"Plug the network card for guests into the bridge, and its cable into the switch that the other host's is in.")}
+			"Attach the NIC for guest traffic to the bridge, and connect it to the same switch as the other host.")}
 	}
 	if there := find(b, best.Name); there.MTU != best.MTU {
 		return best, []report.Check{askBridge.Warning(fmt.Sprintf("%s, with an MTU of %d on %s and %d on %s", best.Name, best.MTU, a.Host, there.MTU, b.Host),
-			"Give both bridges, and what is on them, the same MTU: a guest with more than one of them can't be protected.")}
+			"Set the same MTU on both bridges and their ports: a guest whose MTU exceeds either cannot be protected.")}
 	}
 	return best, []report.Check{askBridge.Passed("both hosts have " + best.Name)}
 }

@@ -15,10 +15,11 @@ import (
 var phases = []string{"detect", "decide", "activate", "announce"}
 
 var phaseAdvice = map[string]string{
-	"detect":   "Most of it goes by until the other host is sure that nothing comes any more: timeouts.silence in the configuration, and what else keeps its processors busy.",
-	"decide":   "Most of it is the cluster's decision: give state_dir of all members a disk with fast flushes, and have the witness near. It takes longest where no witness leads (pollux status).",
-	"activate": "Most of it goes by until the guest runs on the other host: look at what keeps its processors busy.",
-	"announce": "Most of it goes by until the guest is heard on the network: look at what keeps the other host's processors busy.",
+	"detect": "Most of the time is failure detection: check timeouts.silence in the configuration, and the CPU load on the other host.",
+	"decide": "Most of the time is the cluster's decision: put state_dir on a disk with fast flushes on all members, and keep latency to the witness low. " +
+		"It is slowest when the leader is not a witness (pollux status).",
+	"activate": "Most of the time is spent resuming the guest on the other host: check its CPU load.",
+	"announce": "Most of the time passes before the guest sends its first frame: check the CPU load on the other host.",
 }
 
 // judgeTakeover judges how long clients had no reply.
@@ -33,21 +34,21 @@ func judgeTakeover(ask report.Question, targetMs float64, rounds []round) report
 		}
 	}
 	t := survey.Summarize(silent)
-	seen := "no client had a reply for " + spread(t)
+	seen := "clients received no reply for " + spread(t)
 	f := figure("no reply", t, targetMs)
 	if t.P50 <= targetMs {
 		return ask.Passed(seen).With(f)
 	}
-	longest, advice := 0.0, "Look at what keeps the hosts' processors busy, and at the link between them."
+	longest, advice := 0.0, "Check the CPU load on the hosts, and the link between them."
 	for _, phase := range phases {
 		if p50 := survey.Summarize(took[phase]).P50; p50 > longest && p50 > t.P50/2 {
 			longest, advice = p50, phaseAdvice[phase]
 		}
 	}
-	return ask.Warning(fmt.Sprintf("%s; %s is what good hosts need", seen, duration(targetMs)), advice).With(f)
+	return ask.Warning(fmt.Sprintf("%s; the target is %s", seen, duration(targetMs)), advice).With(f)
 }
 
-var askHistory = question("takeover.history", "What clients saw")
+var askHistory = question("takeover.history", "Client consistency")
 
 // seen is what the checking clients have seen in all.
 type seen struct {
@@ -71,13 +72,13 @@ func judgeHistory(s seen) report.Check {
 	note(r.LostWrites, "acknowledged writes lost")
 	note(r.StaleReads, "stale reads")
 	note(r.CorruptReads, "corrupt reads")
-	note(r.Duplicated, "writes done twice")
+	note(r.Duplicated, "duplicated writes")
 	note(s.errors, "error replies")
 	if r.Linearizable == history.NotLinearizable {
-		wrong = append(wrong, "the history can't be one of a single server")
+		wrong = append(wrong, "the history is not linearizable")
 	}
 	if s.stuck {
-		wrong = append(wrong, "a request never got its reply")
+		wrong = append(wrong, "a request never received a reply")
 	}
 	note(s.resets, "connections reset")
 	details := strings.Join(slices.Concat(r.Findings, s.failures), "; ")
@@ -88,14 +89,14 @@ func judgeHistory(s seen) report.Check {
 	switch {
 	case len(wrong) == 1 && s.resets > 0:
 		return askHistory.Failed(total+": "+wrong[0]+details,
-			"No write was lost. Look for a firewall between clients and guests that follows connections and forgets them, then run it again.").Vital()
+			"No write was lost. Check for a stateful firewall between clients and guests that drops connections, then run it again.").Vital()
 	case wrong != nil:
 		return askHistory.Failed(total+": "+strings.Join(wrong, ", ")+details,
-			"Protect no guests with this pair. Test the memory of both hosts, run it again, and report it with this document and both hosts' event logs.").Vital()
+			"Do not protect guests with this pair. Test the memory of both hosts, run it again, and report the problem with this document and both hosts' event logs.").Vital()
 	case s.unread != nil:
-		return askHistory.NotDone(fmt.Sprintf("%s, and the last look at what was written failed: %v", total, s.unread), "Run it again.")
+		return askHistory.NotDone(fmt.Sprintf("%s, and the final verification failed: %v", total, s.unread), "Run it again.")
 	case r.Linearizable != history.Linearizable:
-		return askHistory.Warning(total+": none lost, no connection reset; whether the history is one of a single server could not be found out in time", "Run it again with fewer --rounds.")
+		return askHistory.Warning(total+": none lost, no connection reset; the linearizability check timed out", "Run it again with fewer --rounds.")
 	}
-	return askHistory.Passed(total + ": none lost, no connection reset, and the history is one of a single server")
+	return askHistory.Passed(total + ": none lost, no connection reset, and the history is linearizable")
 }

@@ -38,11 +38,11 @@ const (
 func plug(bridge string) (_ *lan, err error) {
 	br, err := netlink.LinkByName(bridge)
 	if err != nil {
-		return nil, fmt.Errorf("look for the bridge %s: %w", bridge, err)
+		return nil, fmt.Errorf("find the bridge %s: %w", bridge, err)
 	}
 	l := &lan{}
-	if l.ns, err = netns.New("the checking clients"); err != nil {
-		return nil, fmt.Errorf("%w; it takes root", err)
+	if l.ns, err = netns.New("the test clients"); err != nil {
+		return nil, fmt.Errorf("%w; this requires root", err)
 	}
 	defer func() {
 		if err != nil {
@@ -57,13 +57,13 @@ func plug(bridge string) (_ *lan, err error) {
 	a.Name, a.MTU, a.HardwareAddr = l.cable, br.Attrs().MTU, append(net.HardwareAddr{0xfe}, b[:]...)
 	veth := &netlink.Veth{LinkAttrs: a, PeerName: inside, PeerNamespace: netlink.NsFd(l.ns.FD)}
 	if err = netlink.LinkAdd(veth); err != nil {
-		return nil, fmt.Errorf("make a cable to the bridge %s: %w", bridge, err)
+		return nil, fmt.Errorf("create a veth pair for the bridge %s: %w", bridge, err)
 	}
 	if err = errors.Join(netlink.LinkSetMaster(veth, br), netlink.LinkSetUp(veth)); err != nil {
-		return nil, fmt.Errorf("plug a cable into the bridge %s: %w", bridge, err)
+		return nil, fmt.Errorf("attach a veth interface to the bridge %s: %w", bridge, err)
 	}
 	if err = l.ns.Do(l.settle); err != nil {
-		return nil, fmt.Errorf("give the clients an address behind the bridge %s: %w", bridge, err)
+		return nil, fmt.Errorf("assign the clients an address on the bridge %s: %w", bridge, err)
 	}
 	return l, nil
 }
@@ -104,7 +104,7 @@ func free(taken func(netip.Addr) (bool, error), but netip.Addr) (netip.Addr, err
 			return a, nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("somebody answers for each of %d link-local addresses: a router or a switch there answers for all", askTries)
+	return netip.Addr{}, fmt.Errorf("all %d link-local addresses tried appear to be in use: a router or switch replies for every address", askTries)
 }
 
 // guestAddress is what the guest is told.

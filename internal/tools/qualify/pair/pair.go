@@ -52,7 +52,7 @@ func Qualify(ctx context.Context, o Options, run *steps.Runner, r *report.Report
 	p := &pair{Options: o, run: run}
 	if err := p.meet(ctx); err != nil {
 		if ctx.Err() != nil {
-			return errors.New("interrupted before anything was done")
+			return errors.New("interrupted before any check ran")
 		}
 		return err
 	}
@@ -73,7 +73,7 @@ func Qualify(ctx context.Context, o Options, run *steps.Runner, r *report.Report
 	case ctx.Err() != nil:
 		run.Add(askTakeovers.NotDone("interrupted", "Run it again and let it finish."))
 	case !fits || !linked || !good(room) || network.Name == "" || !good(members):
-		run.Add(askTakeovers.NotDone("no guest was tried, since it could not have been protected", "Put right what has failed, then run it again."))
+		run.Add(askTakeovers.NotDone("no test guest was started, because it could not have been protected", "Fix the failed checks, then run it again."))
 	default:
 		if p.undisturbed(ctx) {
 			p.takeovers(ctx, network)
@@ -83,7 +83,7 @@ func Qualify(ctx context.Context, o Options, run *steps.Runner, r *report.Report
 	return nil
 }
 
-var askTakeovers = report.Question{ID: "takeover.guest", Area: areaTakeovers, Title: "A guest of their own"}
+var askTakeovers = report.Question{ID: "takeover.guest", Area: areaTakeovers, Title: "Test guest"}
 
 // good says whether others may build on these answers.
 func good(checks []report.Check) bool {
@@ -106,7 +106,7 @@ func (p *pair) meet(ctx context.Context) (err error) {
 		return err
 	}
 	p.out = f.KeptOut
-	p.run.Tell("hosts %s and %s tell of themselves", p.here, p.With)
+	p.run.Tell("collecting information from hosts %s and %s", p.here, p.With)
 	if p.a, err = p.Client.Survey(ctx, p.here, console.SurveyRequest{}); err == nil {
 		p.b, err = p.Client.Survey(ctx, p.With, console.SurveyRequest{})
 	}
@@ -126,11 +126,11 @@ func check(s *console.ClusterStatus, with string) error {
 	}
 	switch {
 	case with == s.Host:
-		return console.Errorf(console.CodeInvalid, "%s is this host: name the other one", with)
+		return console.Errorf(console.CodeInvalid, "%s is this host: specify the other one", with)
 	case len(others) == 0:
-		return console.Errorf(console.CodeInvalid, "the cluster has no other host than %s: let one join first (pollux token)", s.Host)
+		return console.Errorf(console.CodeInvalid, "%s is the only host in the cluster: add another one first (pollux token)", s.Host)
 	case !slices.Contains(others, with):
-		return console.Errorf(console.CodeInvalid, "%q is no other host of this cluster; there are %v", with, others)
+		return console.Errorf(console.CodeInvalid, "%q is not another host of this cluster; choose from %v", with, others)
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func (p *pair) undisturbed(ctx context.Context) bool {
 	for begun := time.Now(); ; {
 		guests, err := p.Client.Guests(ctx)
 		if err != nil {
-			p.run.Add(askTakeovers.NotDone(err.Error(), "Look at pollux status, then run it again."))
+			p.run.Add(askTakeovers.NotDone(err.Error(), "Check pollux status, then run it again."))
 			return false
 		}
 		what := busy(guests, p.here, p.With)
@@ -219,7 +219,7 @@ func (p *pair) undisturbed(ctx context.Context) bool {
 			p.run.Tell("waiting: %s", what)
 		}
 		if time.Since(begun) > fillingTime {
-			p.run.Add(askTakeovers.NotDone(what, "Let that come to its end (pollux status --watch), then run it again."))
+			p.run.Add(askTakeovers.NotDone(what, "Wait for it to finish (pollux status --watch), then run it again."))
 			return false
 		}
 		select {
@@ -237,9 +237,9 @@ func busy(guests []console.Guest, hosts ...string) string {
 		switch {
 		case !slices.ContainsFunc(hosts, func(h string) bool { return slices.Contains(g.Spec.Hosts, h) }):
 		case g.Assignment.IsTrial():
-			return fmt.Sprintf("guest %s of another qualification is still there", g.Name)
+			return fmt.Sprintf("guest %s from another qualification still exists", g.Name)
 		case g.State == "syncing":
-			return fmt.Sprintf("the replica of guest %s is being filled", g.Name)
+			return fmt.Sprintf("the replica of guest %s is synchronizing", g.Name)
 		}
 	}
 	return ""

@@ -39,9 +39,9 @@ type way struct {
 
 var (
 	// errNotHere says that a way can't be tried on these hosts.
-	errNotHere = errors.New("it can't be tried")
+	errNotHere = errors.New("cannot be tested")
 	// errNotOrdered says that nobody can tell whether the guest was to be taken over at all.
-	errNotOrdered = errors.New("the hosts' daemons do not answer in time")
+	errNotOrdered = errors.New("the hosts' daemons did not respond in time")
 )
 
 // moved: the guest runs on the other host.
@@ -75,13 +75,13 @@ var ways = []way{
 		}),
 	},
 	{
-		ask: question("takeover.silent", "Process silent"), targetMs: 150, over: moved,
+		ask: question("takeover.silent", "Process hung"), targetMs: 150, over: moved,
 		strike: fault(func(s *stage) console.FaultRequest {
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: link.ProcessHangs, Seconds: s.hang().Seconds()}}
 		}),
 	},
 	{
-		ask: question("takeover.link", "Stream cut"), targetMs: 150, over: settled,
+		ask: question("takeover.link", "Replication interrupted"), targetMs: 150, over: settled,
 		strike: fault(func(s *stage) console.FaultRequest {
 			return console.FaultRequest{Fault: "link", Link: &link.LinkFault{Link: link.AllLinks, Kind: link.LinkCut, Seconds: s.hang().Seconds()}}
 		}),
@@ -137,9 +137,9 @@ func (p *pair) takeovers(ctx context.Context, network hostinfo.Network) {
 		Name: console.NewTrialName(), With: p.With, Bridge: network.Name, MAC: guestMAC(), Address: l.guestAddress(), Operator: p.Operator,
 	})
 	defer func() {
-		p.run.Tell("guest %s is removed", t.name)
+		p.run.Tell("deleting guest %s", t.name)
 		if err := t.end(ctx); err != nil {
-			p.run.Add(question("takeover.removed", "Removal").Warning(err.Error(), "Look at pollux guest list in a minute. What is left then: pollux guest stop, pollux guest delete."))
+			p.run.Add(question("takeover.removed", "Removal").Warning(err.Error(), "Check pollux guest list in a minute. If the guest remains, use pollux guest stop and pollux guest delete."))
 		}
 	}()
 	s := &stage{pair: p, trial: t, lan: l, recorder: history.NewRecorder(), ended: make(chan error, 1)}
@@ -166,11 +166,11 @@ func (s *stage) setUp(ctx, working context.Context) ([]report.Check, error) {
 		return nil, err
 	}
 	took := time.Since(begun)
-	s.run.Tell("guest %s runs on %s, its copy is on %s", g.Name, g.Primary, g.Replica)
+	s.run.Tell("guest %s runs on %s, its replica is on %s", g.Name, g.Primary, g.Replica)
 	s.workload = &history.Workload{Dial: s.lan.dial, Recorder: s.recorder, Think: time.Millisecond, Connections: clients, Prefix: "check"}
 	go func() { s.ended <- s.workload.Run(working, 0) }()
 	if err := s.served(ctx); err != nil {
-		return []report.Check{askReached.Failed(fmt.Sprintf("nobody behind the bridge of %s reaches the guest, which runs on %s: %v", s.here, g.Primary, err), reachAdvice).Vital()}, nil
+		return []report.Check{askReached.Failed(fmt.Sprintf("clients on the bridge of %s cannot reach the guest on %s: %v", s.here, g.Primary, err), reachAdvice).Vital()}, nil
 	}
 	for range 2 {
 		if err := s.switchover(ctx, g); err != nil {
@@ -180,11 +180,11 @@ func (s *stage) setUp(ctx, working context.Context) ([]report.Check, error) {
 			return nil, err
 		}
 		if err := s.served(ctx); err != nil {
-			return []report.Check{askReached.Failed(fmt.Sprintf("the guest runs on %s, and nobody behind the bridge of %s reaches it any more (%v): the two bridges are not one network", g.Primary, s.here, err), reachAdvice).Vital()}, nil
+			return []report.Check{askReached.Failed(fmt.Sprintf("the guest runs on %s, and clients on the bridge of %s can no longer reach it (%v): the two bridges are not on the same network", g.Primary, s.here, err), reachAdvice).Vital()}, nil
 		}
 	}
 	return []report.Check{
-		askTakeovers.Passed(fmt.Sprintf("protected %s after it was ordered", duration(float64(took.Milliseconds())))),
+		askTakeovers.Passed(fmt.Sprintf("protected %s after the request", duration(float64(took.Milliseconds())))),
 		askReached.Passed("clients reach the guest on either host, at the same address"),
 	}, nil
 }
@@ -213,9 +213,10 @@ func (s *stage) order(ctx context.Context, give func() error) error {
 	}
 }
 
-var askReached = question("takeover.network", "One network")
+var askReached = question("takeover.network", "Same network")
 
-const reachAdvice = "Put the network cards on both bridges into the same network (VLAN). A switch there must take several MAC addresses at a port (port security), and no firewall of the hosts drop what crosses their bridges (net.bridge.bridge-nf-call-iptables)."
+const reachAdvice = "Connect the NICs of both bridges to the same network (VLAN). " +
+	"The switch must allow several MAC addresses per port (port security), and the hosts' firewalls must not drop bridged traffic (net.bridge.bridge-nf-call-iptables)."
 
 // served waits until every client has got a reply to a question that it asks from now on.
 func (s *stage) served(ctx context.Context) error {
@@ -223,7 +224,7 @@ func (s *stage) served(ctx context.Context) error {
 	defer cancel()
 	err := s.recorder.AwaitReplies(limited, s.recorder.Now(), clients)
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("no answer within %v", servedTime)
+		err = fmt.Errorf("no response within %v", servedTime)
 	}
 	return err
 }
@@ -251,13 +252,13 @@ func judgeMissed(ask report.Question, guest, which string, err error) report.Che
 	case errors.Is(err, errNotHere):
 		return ask.Skipped(err.Error())
 	case errors.Is(err, errNotOrdered):
-		return ask.NotDone(which+": "+err.Error(), "Look at what keeps the hosts' processors and the cluster's network busy, then run it again.")
+		return ask.NotDone(which+": "+err.Error(), "Check the load on the hosts' CPUs and the cluster network, then run it again.")
 	}
 	return ask.Failed(which+": "+err.Error(), lostAdvice(guest))
 }
 
 func lostAdvice(guest string) string {
-	return fmt.Sprintf("Look at `pollux events --guest %s` on both hosts, and at the last logs of the guest's processes in run_dir/guests, which stay until the next qualification.", plain.Shell(guest))
+	return fmt.Sprintf("Check `pollux events --guest %s` on both hosts, and the guest's process logs in run_dir/guests, which are kept until the next qualification.", plain.Shell(guest))
 }
 
 // round is one takeover.
@@ -291,7 +292,7 @@ func (s *stage) round(ctx context.Context, w way) (r round, err error) {
 	limited, cancel := context.WithTimeout(ctx, servedTime)
 	defer cancel()
 	if err := s.recorder.AwaitReplies(limited, s.recorder.Now(), 1); err != nil {
-		return r, fmt.Errorf("no client has got a reply within %v", servedTime)
+		return r, fmt.Errorf("no client received a reply within %v", servedTime)
 	}
 	r = round{from: before.Primary, to: after.Primary, phasesMs: map[string]float64{}}
 	r.silentMs = float64(s.recorder.LongestSilence(begin, s.recorder.Now()).Duration()) / float64(time.Millisecond)

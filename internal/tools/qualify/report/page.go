@@ -37,7 +37,7 @@ func (r *Report) WritePage(w io.Writer) error {
 		}{r, strings.Join(names, " and "), r.areas(), r.todo()})
 	}
 	if err != nil {
-		return fmt.Errorf("write the report as a page: %w", err)
+		return fmt.Errorf("write the HTML report: %w", err)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (r *Report) Finish(at time.Time) {
 	}
 	who := strings.Join(names, " and ")
 	if who == "" {
-		who = "this machine"
+		who = "this host"
 	}
 	is := "is"
 	if len(names) > 1 {
@@ -104,16 +104,16 @@ func (r *Report) Finish(at time.Time) {
 	switch {
 	case n.failed > 0:
 		r.Verdict = Unfit
-		r.Summary = fmt.Sprintf("%s %s not fit: %s failed", who, is, plain.Count(n.failed, "check"))
+		r.Summary = fmt.Sprintf("%s %s not qualified: %s failed", who, is, plain.Count(n.failed, "check"))
 		if n.open > 0 {
-			r.Summary += fmt.Sprintf(", %s not carried out", plain.Count(n.open, "necessary check"))
+			r.Summary += fmt.Sprintf(", %s not run", plain.Count(n.open, "required check"))
 		}
 	case n.open > 0 || n.all == 0:
 		r.Verdict = Incomplete
-		r.Summary = fmt.Sprintf("nobody can say yet whether %s %s fit: %s not carried out", who, is, plain.Count(n.open, "necessary check"))
+		r.Summary = fmt.Sprintf("it is not yet known whether %s %s qualified: %s not run", who, is, plain.Count(n.open, "required check"))
 	default:
 		r.Verdict = Fit
-		r.Summary = fmt.Sprintf("%s %s fit: %s passed", who, is, plain.Count(n.passed, "check"))
+		r.Summary = fmt.Sprintf("%s %s qualified: %s passed", who, is, plain.Count(n.passed, "check"))
 	}
 	if n.warnings > 0 {
 		r.Summary += ", " + plain.Count(n.warnings, "warning")

@@ -29,12 +29,12 @@ func TestVerdict(t *testing.T) {
 		want    Verdict
 		summary string
 	}{
-		{nil, Incomplete, "nobody can say yet whether a is fit: 0 necessary checks not carried out"},
-		{[]Check{kernel.Passed("6.1")}, Fit, "a is fit: 1 check passed"},
-		{[]Check{kernel.Passed("6.1"), disk.Warning("slow", "Look.")}, Fit, "a is fit: 1 check passed, 1 warning"},
-		{[]Check{kernel.Passed("6.1"), disk.Skipped("there is none")}, Fit, "a is fit: 1 check passed"},
-		{[]Check{kernel.Passed("6.1"), disk.NotDone("no right", "Run it as root.")}, Incomplete, "nobody can say yet whether a is fit: 1 necessary check not carried out"},
-		{[]Check{kernel.Failed("4.4", "Update."), disk.NotDone("no right", "Run it as root.")}, Unfit, "a is not fit: 1 check failed, 1 necessary check not carried out"},
+		{nil, Incomplete, "it is not yet known whether a is qualified: 0 required checks not run"},
+		{[]Check{kernel.Passed("6.1")}, Fit, "a is qualified: 1 check passed"},
+		{[]Check{kernel.Passed("6.1"), disk.Warning("slow", "Look.")}, Fit, "a is qualified: 1 check passed, 1 warning"},
+		{[]Check{kernel.Passed("6.1"), disk.Skipped("there is none")}, Fit, "a is qualified: 1 check passed"},
+		{[]Check{kernel.Passed("6.1"), disk.NotDone("no right", "Run it as root.")}, Incomplete, "it is not yet known whether a is qualified: 1 required check not run"},
+		{[]Check{kernel.Failed("4.4", "Update."), disk.NotDone("no right", "Run it as root.")}, Unfit, "a is not qualified: 1 check failed, 1 required check not run"},
 	} {
 		r := of(c.checks...)
 		if r.Verdict != c.want || r.Summary != c.summary {
@@ -79,12 +79,12 @@ Disks
                                      of the cluster and every change of a
                                      guest's state waits
                                      flush: 12 ms, worst 21.5 (200 samples);
-                                     wanted at most 10
+                                     target at most 10
 
 What to do
    1. Flush of /var/lib/pollux (failed, disk.flush): Put state_dir on an SSD.
 
-Result: a is not fit: 1 check failed.
+Result: a is not qualified: 1 check failed.
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
@@ -132,7 +132,7 @@ func TestPage(t *testing.T) {
 	s := b.String()
 	for _, want := range []string{
 		"<b>incomplete</b>", "<td>ann</td>", "2026-03-04 09:07:00 UTC", "Pollux 1.2", "<td>R740</td>", "<td>64 GiB</td>",
-		`<td class="open">not done</td>`, "Run it as root.", "kernel.version",
+		`<td class="open">not run</td>`, "Run it as root.", "kernel.version",
 	} {
 		if !strings.Contains(s, want) {
 			t.Errorf("the page does not say %q", want)

@@ -72,7 +72,7 @@ func (c Check) name(r *Report) string {
 // word is the result for people.
 func (c Check) word() string {
 	if c.Open {
-		return "not done"
+		return "not run"
 	}
 	return string(c.Result)
 }
@@ -105,7 +105,7 @@ func (f Figure) String() string {
 		if f.AtLeast {
 			bound = "at least"
 		}
-		s += fmt.Sprintf("; wanted %s %s", bound, number(*f.Target))
+		s += fmt.Sprintf("; target %s %s", bound, number(*f.Target))
 	}
 	return s
 }

@@ -64,13 +64,13 @@ func (r *Runner) Do(ctx context.Context, s Step) bool {
 	switch {
 	case err == nil:
 	case errors.Is(err, errHangs):
-		r.report.Add(s.Failed("it hangs, and was left alone", "Look for processes in the state D (ps), and at the kernel's log: a disk or a device does not answer."))
+		r.report.Add(s.Failed("the check hung and was abandoned", "A disk or device is not responding: check for processes in state D (ps), and check the kernel log."))
 	case ctx.Err() != nil:
 		r.report.Add(s.unfinished(ctx))
 	case errors.Is(context.Cause(limited), errLate):
-		r.report.Add(s.NotDone(fmt.Sprintf("not finished within %v: %v", s.Limit, err), "Find what keeps the machine busy, then run it again."))
+		r.report.Add(s.NotDone(fmt.Sprintf("not finished within %v: %v", s.Limit, err), "Find the source of the load on the host, then run it again."))
 	default:
-		r.report.Add(s.NotDone(err.Error(), "Put right what the message names, then run it again."))
+		r.report.Add(s.NotDone(err.Error(), "Fix the reported problem, then run it again."))
 	}
 	return good
 }
@@ -103,12 +103,12 @@ func (s Step) run(ctx context.Context) ([]report.Check, error) {
 // unfinished says why the whole has ended before the step's answer was there.
 func (s Step) unfinished(ctx context.Context) report.Check {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return s.NotDone("no time was left for it", "Find what keeps the machine busy, then run it again.")
+		return s.NotDone("skipped because time ran out", "Find the source of the load on the host, then run it again.")
 	}
 	return s.NotDone("interrupted", "Run it again and let it finish.")
 }
 
 var (
 	errLate  = errors.New("out of time")
-	errHangs = errors.New("it hangs")
+	errHangs = errors.New("the check hung")
 )

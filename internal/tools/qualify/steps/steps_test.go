@@ -42,7 +42,7 @@ func TestDo(t *testing.T) {
 		}, false, []string{"one", "no such thing"}},
 		{"takes too long", t.Context(), time.Millisecond, hangs, false, []string{"not finished within 1ms"}},
 		{"interrupted before", ended, time.Minute, nil, false, []string{"interrupted"}},
-		{"no time left", over, time.Minute, nil, false, []string{"no time was left"}},
+		{"no time left", over, time.Minute, nil, false, []string{"skipped because time ran out"}},
 	} {
 		r := report.New("1", "ann", time.Now())
 		var progress bytes.Buffer
@@ -89,7 +89,7 @@ func TestStuckStepIsLeftAlone(t *testing.T) {
 			return nil, nil
 		}})
 		close(free)
-		if len(r.Checks) != 1 || r.Checks[0].Result != report.Failed || !strings.Contains(r.Checks[0].Seen, "hangs") {
+		if len(r.Checks) != 1 || r.Checks[0].Result != report.Failed || !strings.Contains(r.Checks[0].Seen, "hung") {
 			t.Errorf("%+v", r.Checks)
 		}
 	})

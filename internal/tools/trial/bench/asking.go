@@ -70,7 +70,7 @@ func ask(ctx context.Context, s *stage, command string, requests int, took func(
 	defer raw.Close()
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := raw.SetDeadline(deadline); err != nil {
-			return fmt.Errorf("bound the client's waiting: %w", err)
+			return fmt.Errorf("set the client timeout: %w", err)
 		}
 	}
 	c := history.NewConn(raw)
@@ -85,7 +85,7 @@ func ask(ctx context.Context, s *stage, command string, requests int, took func(
 			return err
 		}
 		if r.Type == history.ErrorReply {
-			return fmt.Errorf("the guest refuses %s: %s", command, r.Text)
+			return fmt.Errorf("the guest rejected %s: %s", command, r.Text)
 		}
 		took(i, time.Since(begin))
 	}
@@ -121,7 +121,7 @@ func (p *asking) rows() []Row {
 		}{{"p50", added.p50, addedP50Target}, {"p99", added.p99, addedP99Target}} {
 			r := Row{ID: askingID, Case: command + addedCase + a.at, Unit: "ms", Value: round(a.value),
 				P50: round(added.p50), P90: round(added.p90), P99: round(added.p99), Samples: len(*took.protected)}
-			rows = append(rows, r.atMost(a.target).noted("the protected guest's quantile less the unprotected one's"))
+			rows = append(rows, r.atMost(a.target).noted("the protected quantile minus the unprotected quantile"))
 		}
 	}
 	return rows

@@ -41,34 +41,34 @@ func (m metric) key() string {
 func metrics() []metric {
 	all := []metric{
 		{id: "P1", about: "pause per checkpoint", measure: (*bench).pauses, limit: 5 * time.Minute},
-		{id: "P5", about: "bytes on the wire for each dirtied byte", measure: (*bench).wire, limit: 5 * time.Minute},
-		{id: "P6", name: fillingKey, about: "how fast a guest that works becomes protected, and what it gets done meanwhile", measure: (*bench).filling, limit: 5 * time.Minute},
-		{id: "P9", about: "pause as the guest grows", measure: (*bench).growth, limit: 5 * time.Minute},
-		{id: "P9", name: "P9/pages", about: "page work in the pause, shared by the vCPUs' threads", measure: (*bench).pageWork, limit: 5 * time.Minute},
-		{id: "P2a", about: "throughput of a guest that computes", probe: newBurning, limit: probeLimit},
+		{id: "P5", about: "bytes sent per dirtied byte", measure: (*bench).wire, limit: 5 * time.Minute},
+		{id: "P6", name: fillingKey, about: "initial sync speed of a busy guest, and its throughput during the sync", measure: (*bench).filling, limit: 5 * time.Minute},
+		{id: "P9", about: "pause by guest size", measure: (*bench).growth, limit: 5 * time.Minute},
+		{id: "P9", name: "P9/pages", about: "page processing during the pause, across vCPU threads", measure: (*bench).pageWork, limit: 5 * time.Minute},
+		{id: "P2a", about: "throughput of a CPU-bound guest", probe: newBurning, limit: probeLimit},
 		{id: servingID, about: "throughput of a guest that serves requests", redis: true, probe: newServing, limit: probeLimit},
-		{id: "P2c", about: "throughput at 10,000 dirtied pages a second", probe: newDirtying, limit: probeLimit},
+		{id: "P2c", about: "throughput at 10,000 dirtied pages per second", probe: newDirtying, limit: probeLimit},
 		{id: askingID, about: "added latency of a request", probe: newAsking, limit: probeLimit},
 		{id: "P10", about: "disk writes with FLUSH", probe: newFlushing, limit: probeLimit},
-		{id: crossingID, about: "what a long link between the hosts costs", redis: true, probe: newCrossing, limit: probeLimit},
-		{id: "P7", about: "what a guest costs that has nothing to do", probe: newIdling, limit: probeLimit},
+		{id: crossingID, about: "effect of latency between the hosts", redis: true, probe: newCrossing, limit: probeLimit},
+		{id: "P7", about: "overhead of an idle guest", probe: newIdling, limit: probeLimit},
 	}
 	for _, t := range takeovers {
 		all = append(all, metric{
-			id: "P4", name: "P4/" + string(t.fault), about: "takeover: " + t.about, limit: 15 * time.Minute,
+			id: "P4", name: "P4/" + string(t.fault), about: "failover: " + captions.Replace(t.about), limit: 15 * time.Minute,
 			cluster: func(b *bench, ctx context.Context) error { return b.takeovers(ctx, t) },
 		})
 	}
 	for _, size := range stockSizes {
 		all = append(all, metric{
-			id: "P6", name: "P6/" + size, about: "how long a stock kernel with " + size + " gives no answer while it becomes protected", limit: 15 * time.Minute, stock: true,
+			id: "P6", name: "P6/" + size, about: "longest reply gap of a stock kernel with " + size + " during the initial sync", limit: 15 * time.Minute, stock: true,
 			cluster: func(b *bench, ctx context.Context) error { return b.protecting(ctx, size) },
 		})
 	}
-	all = append(all, metric{id: "P4h", about: "heal of a damaged page: how long the guest stands still", limit: 10 * time.Minute, cluster: (*bench).heals})
-	all = append(all, metric{id: "P8", about: "memory beside the guest's", limit: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
-	all = append(all, metric{id: "P12", about: "what clients notice of a drill, a snapshot and a backup", limit: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})
-	all = append(all, metric{id: lockstepID, about: "what one client gains by lockstep", limit: 15 * time.Minute, cluster: (*bench).lockstep})
+	all = append(all, metric{id: "P4h", about: "guest pause during the repair of a damaged page", limit: 10 * time.Minute, cluster: (*bench).heals})
+	all = append(all, metric{id: "P8", about: "memory overhead", limit: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
+	all = append(all, metric{id: "P12", about: "client impact of a drill, a snapshot and a backup", limit: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})
+	all = append(all, metric{id: lockstepID, about: "benefit of lockstep for one client", limit: 15 * time.Minute, cluster: (*bench).lockstep})
 	return append(all, metric{id: switchID, about: "planned switchover: the gap that clients see", limit: 10 * time.Minute, cluster: (*bench).switchovers})
 }
 
@@ -92,7 +92,7 @@ func selected(only []string) ([]metric, error) {
 			for _, m := range all {
 				names = append(names, m.key())
 			}
-			return nil, fmt.Errorf("there is no metric %q; there are %s", id, strings.Join(names, ", "))
+			return nil, fmt.Errorf("unknown metric %q; valid metrics: %s", id, strings.Join(names, ", "))
 		}
 	}
 	return slices.DeleteFunc(all, func(m metric) bool { return !wanted[m.key()] }), nil
@@ -111,7 +111,7 @@ type bench struct {
 
 func (b *bench) add(r Row) {
 	b.report.Rows = append(b.report.Rows, r)
-	b.tell("%s, %s: %s %s (%d samples)", r.ID, r.Case, number(r.Value), r.Unit, r.Samples)
+	b.tell("%s, %s: %s %s (%d samples)", r.ID, r.caption(), number(r.Value), r.Unit, r.Samples)
 }
 
 func (b *bench) tell(format string, a ...any) {
@@ -207,12 +207,12 @@ func (b *bench) elsewhere(ctx context.Context, group []metric) error {
 	var r Report
 	if out.Len() > 0 {
 		if err := json.Unmarshal(out.Bytes(), &r); err != nil {
-			return fmt.Errorf("the report of the session: %w", err)
+			return fmt.Errorf("read the session report: %w", err)
 		}
 	}
 	b.report.Rows = append(b.report.Rows, r.Rows...)
 	if code != 0 {
-		return fmt.Errorf("the session ended with code %d; it has told why", code)
+		return fmt.Errorf("the session exited with code %d; see its output above", code)
 	}
 	return nil
 }

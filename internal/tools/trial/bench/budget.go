@@ -47,9 +47,9 @@ func (pr *Profiler) gather(session func() error) error {
 func (p *profiled) write(w io.Writer) {
 	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
 	unit := cmp.Or(p.Unit, "request")
-	fmt.Fprintf(w, "\n%s, %s: microseconds of a %s, by cause\n\n", p.ID, p.Case, unit)
+	fmt.Fprintf(w, "\n%s, %s: microseconds per %s, by cause\n\n", p.ID, p.Case, unit)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "protected\tof that kernel\talone\tmore\t")
+	fmt.Fprintln(t, "protected\tin kernel\tsolo\tadded\t")
 	line := func(name string, with, without profile.Cost) {
 		fmt.Fprintf(t, "%.1f\t%.1f\t%.1f\t%+.1f\t  %s\n", with.All, with.Kernel, without.All, with.All-without.All, name)
 	}
@@ -76,16 +76,16 @@ func (p *profiled) write(w io.Writer) {
 	t.Flush()
 	if protected.epochs > 0 {
 		epochs := protected.epochs * float64(protected.requests)
-		fmt.Fprintf(w, "\nAn epoch has %.1f %ss. Of its dirty pages %.1f were sent as changes, %.1f whole, %.1f as zero, and %.1f were unchanged.\n",
+		fmt.Fprintf(w, "\nAn epoch has %.1f %ss. Of its dirty pages %.1f were sent as deltas, %.1f in full, %.1f as zero, and %.1f were unchanged.\n",
 			1/protected.epochs, unit, float64(protected.pages.Delta)/epochs, float64(protected.pages.Whole)/epochs, float64(protected.pages.Zero)/epochs, float64(protected.pages.Unchanged)/epochs)
-		fmt.Fprintf(w, "%.0f bytes went to the other host for each %s.\n", protected.bytes, unit)
+		fmt.Fprintf(w, "%.0f bytes were replicated per %s.\n", protected.bytes, unit)
 	}
 	for _, of := range []struct {
 		state string
 		*spent
-	}{{"protected", protected}, {"alone", alone}} {
+	}{{"protected", protected}, {"solo", alone}} {
 		if len(of.kvm) > 0 {
-			fmt.Fprintf(w, "\nKVM's counters, for 100 %ss, %s: %s.\n", unit, of.state, listed(of.kvm))
+			fmt.Fprintf(w, "\nKVM counters per 100 %ss, %s: %s.\n", unit, of.state, listed(of.kvm))
 		}
 	}
 }

@@ -31,13 +31,12 @@ func (p *burning) loads(s *stage) []Load {
 func (p *burning) rows() []Row {
 	const name = "computing, small working set"
 	r := p.rate.wall.row("P2a", name, "iterations/s").toReach(burnTarget).
-		noted("one vCPU in a loop; the replica, the daemons and the other processes of this machine share its processors")
+		noted("one vCPU in a loop; it shares the CPUs with the replica, the daemons and other processes")
 	r.Phases = p.last
 	return []Row{r, p.rate.cpu.row("P2a", name+", by processor time", "iterations/s").noted(byProcessorTime)}
 }
 
-const byProcessorTime = "for each second that the primary's data-plane process was on a processor: what protection takes from the guest's side, " +
-	"where other processes leave that side less than a processor of its own"
+const byProcessorTime = "per second of CPU time of the primary's data-plane process: the overhead on the primary when it gets less than a full CPU"
 
 // rates are how fast the guest works.
 type rates struct {

@@ -62,13 +62,13 @@ func (p *crossing) half(ctx context.Context, s *stage, protected bool) (err erro
 	for _, l := range p.far {
 		if err := s.lengthen(l.trip); errors.Is(err, testbed.ErrNoImpairment) {
 			p.missing = err
-			p.b.tell("%s is left out: %v; as root: modprobe sch_netem", crossingID, err)
+			p.b.tell("%s is skipped: %v; as root: modprobe sch_netem", crossingID, err)
 			return nil
 		} else if err != nil {
 			return err
 		}
 		if err := p.measure(ctx, s, l.crowds); err != nil {
-			return fmt.Errorf("with a round trip of %v more between the hosts: %w", l.trip, err)
+			return fmt.Errorf("with %v of added round-trip time between the hosts: %w", l.trip, err)
 		}
 	}
 	return nil
@@ -154,8 +154,7 @@ func (p *crossing) rows() (rows []Row) {
 			best := 1 / (1 + alone*l.trip.Seconds()/clients.count)
 			rows = append(rows, row(crossingID, fmt.Sprintf("SET, %s, round trip of %s ms more", clients.name, number(milliseconds(l.trip))), "1/s", clients.of(l.crowds)).
 				against(alone).toReach(round(crossingTarget*best)).
-				noted("the clients ask again as soon as they have a reply. Only the link between the hosts is longer. "+
-					"The target is %s of what would be left if each reply took that round trip longer than without protection", number(crossingTarget)))
+				noted("clients run in a closed loop. Only the replication link is delayed. The target is %s of the unprotected throughput with that round trip added to each reply", number(crossingTarget)))
 		}
 	}
 	return rows

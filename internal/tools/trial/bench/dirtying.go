@@ -66,7 +66,7 @@ func (p *dirtying) loads(s *stage) []Load {
 func (p *dirtying) rows() []Row {
 	name := fmt.Sprintf("%d pages/s, %d bytes changed", dirtyRate, dirtyBytes)
 	measured := p.rate.wall.row("P2c", name+", as measured", "iterations/s").
-		noted("iterations of a loop in the time that the writes leave")
+		noted("loop iterations between the writes")
 	measured.Phases = p.last
 	rows := []Row{measured, p.rate.cpu.row("P2c", name+", as measured, by processor time", "iterations/s").noted(byProcessorTime)}
 	fault, err := faultCost(p.b.count(60, 20))
@@ -76,16 +76,16 @@ func (p *dirtying) rows() []Row {
 	}
 	cost, faults, solo := fault.median(), p.faults.median(), p.rate.wall.solo.median()
 	rows = append(rows, row("P2c", "write fault of a watched page, alone", "us", fault).
-		noted("time of a write to a page that KVM watches, less that of a write to one that it does not: what every user of KVM's dirty log pays"))
+		noted("time of a write to a tracked page minus that of a write to an untracked page: the inherent cost of KVM's dirty log"))
 	var without samples
 	for _, v := range *p.rate.wall.protected {
 		without.add(v + solo*faults*cost/1e6)
 	}
 	rows = append(rows,
 		row("P2c", name+", without KVM's write faults", "iterations/s", without).against(solo).toReach(dirtyTarget).
-			noted("as measured, and given back what %.0f write faults a second of %.2f us take", faults, cost),
+			noted("as measured, corrected for %.0f write faults per second of %.2f us each", faults, cost),
 		row("P5", fmt.Sprintf("cluster, %s", name), "bytes/page", *p.wire).against(memory.PageSize).
-			noted("from the primary's counters, which do not count TLS; the changed bytes alone are %.3f of the page: for orientation", float64(dirtyBytes)/memory.PageSize))
+			noted("from the primary's counters, excluding TLS; the changed bytes alone are %.3f of the page: for reference only", float64(dirtyBytes)/memory.PageSize))
 	return rows
 }
 

@@ -45,19 +45,18 @@ func (b *bench) filling(ctx context.Context) error {
 		undisturbed.add(f.meanwhile.rate())
 	}
 	measured := row("P6", load, "GB/s", rate).against(plain.median()).
-		noted("until its output waits for the replica; all of its memory holds something, which does not compress. Baseline: its memory is sent over such a connection, "+
-			"TCP with TLS, into other memory, and nothing else happens. Guest, primary, replica and the TLS between them share %d processors. "+
-			"For orientation: one core copies %s GB/s from memory to memory", runtime.NumCPU(), number(round(copied.median())))
+		noted("until its output waits for the replica; all memory holds incompressible data. Baseline: "+
+			"a plain memory-to-memory transfer over TCP with TLS. Guest, primary, replica and TLS share %d CPUs. For reference, one core copies %s GB/s in memory", runtime.NumCPU(), number(round(copied.median())))
 	if runtime.NumCPU() >= fillProcessors {
 		measured = measured.toReach(fillTarget)
 	}
 	b.add(measured)
 	b.add(row("P6", load+", by processor time", "GB/s", spent).against(plainlySpent.median()).toReach(fillTarget).
-		noted("for each second that the primary's and the replica's side together had a processor, without the guest's own. What the guest writes again after it was copied is sent again, and not counted. The baseline's by the same measure"))
+		noted("per second of combined primary and replica CPU time, excluding the guest's. Pages that are dirtied and sent again are not counted. The baseline is measured the same way"))
 	b.add(row("P6", load+", its throughput meanwhile, as measured", "pieces/s", meanwhile).against(alone.median()).
-		noted("pieces of work, beside those that it does alone"))
+		noted("units of work, compared with running solo"))
 	b.add(row("P6", load+", its throughput meanwhile, while it has a processor", "pieces/s", undisturbed).against(alone.median()).toReach(meanwhileTarget).
-		noted("the same, without the time for which the vCPU's thread was ready and all processors were busy"))
+		noted("the same, excluding time that the vCPU thread waited for a CPU"))
 	if b.profiler != nil {
 		return b.profileFilling(ctx)
 	}

@@ -78,7 +78,8 @@ func (p *flushing) rows() []Row {
 	for _, k := range p.patterns {
 		name := fmt.Sprintf("writes of %d bytes %s, each with a FLUSH", flushBytes, k.name)
 		r := k.rate.wall.row("P10", name, "1/s").toReach(flushTarget).
-			noted("one write at a time; guest, replica and daemons share this machine's processors. The disks are files where the cluster has its directory: the faster a FLUSH is there, the more the rest counts")
+			noted("one write at a time; guest, replica and daemons share the CPUs. The disks are files in the cluster directory: " +
+				"the faster a FLUSH is there, the larger the relative overhead")
 		r.Phases = map[string]Phase{"writes per epoch": k.epoch.phase("writes")}
 		for phase, took := range k.last {
 			r.Phases[phase] = took

@@ -98,12 +98,13 @@ func (b *bench) footprint(ctx context.Context) error {
 func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 	var primary, replica, alone footprints
 	defer func() {
-		const about = "what the process has in memory for itself: without the guest's memory, and without the program's file, which all processes of a host share; the guest has just stored 64 MB that clients sent, and written %d pages a second for %s, again and again to the same quarter of its memory. " +
-			"The baseline is a guest that runs alone, and was protected before"
+		const about = "private memory of the process, excluding guest memory and the shared executable; " +
+			"the guest has just stored 64 MB from clients, and written %d pages per second for %s to the same quarter of its memory. " +
+			"The baseline is a previously protected guest running solo"
 		b.add(primary.row("the primary's process beside the guest's memory").atMost(ownTarget+cacheMost).beside(alone.own.median()).
-			noted(about+". Of the target, %d MiB are for what has been sent last, which the next changes are compared with", dirtyRate, loadLasts, cacheMost))
+			noted(about+". The target includes %d MiB for the delta cache", dirtyRate, loadLasts, cacheMost))
 		b.add(replica.row("the replica's process beside its copy of the guest's memory").atMost(ownTarget+stagedMost).beside(alone.own.median()).
-			noted(about+". Of the target, %d MiB are for an epoch that has arrived and is not applied yet", dirtyRate, loadLasts, stagedMost))
+			noted(about+". The target includes %d MiB for a received epoch that is not yet applied", dirtyRate, loadLasts, stagedMost))
 	}()
 	for range b.count(5, 1) {
 		g, err := s.AwaitProtected(ctx)
@@ -122,7 +123,7 @@ func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 		return err
 	}
 	if err := s.loaded(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &alone}); err != nil {
-		return fmt.Errorf("alone: %w", err)
+		return fmt.Errorf("solo: %w", err)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *history.Recor
 			return err
 		}
 		waiting, cancel := context.WithTimeout(ctx, untouched)
-		err := s.Await(waiting, "the page was healed", healed(last+1))
+		err := s.Await(waiting, "the page was repaired", healed(last+1))
 		cancel()
 		if err == nil {
 			waits.addTime(recorder.LongestWait(begin, recorder.Now()))
@@ -85,7 +85,7 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *history.Recor
 			return err
 		}
 		waiting, cancel = context.WithTimeout(ctx, 10*time.Second)
-		err = s.Await(waiting, "the page was healed", healed(last+1))
+		err = s.Await(waiting, "the page was repaired", healed(last+1))
 		cancel()
 		if err != nil {
 			return err
@@ -97,9 +97,9 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *history.Recor
 		b.add(Row{
 			ID: "P4h", Case: "a page of the running program", Unit: "ms", Value: round(h.P50 / 1000),
 			P50: round(h.P50 / 1000), P90: round(h.P90 / 1000), P99: round(h.P99 / 1000), Samples: h.Samples,
-		}.atMost(healTarget).noted("from the page's discovery until it can be read again, with the content of the last checkpoint, fetched from the replica"))
+		}.atMost(healTarget).noted("from detection until the page is readable again, restored from the replica's last checkpoint"))
 	}
 	b.add(row("P4h", fmt.Sprintf("%d clients, the longest wait of any of them", healClients), "ms", waits).
-		noted("the longest time between two replies on one connection around a heal, from the order to damage the page on, what the client pauses between them included"))
+		noted("the longest time between two replies on one connection after the fault is injected, including client think time"))
 	return nil
 }

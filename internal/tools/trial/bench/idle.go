@@ -119,7 +119,7 @@ func (p *idling) half(ctx context.Context, s *stage, protected bool) error {
 	}
 	after, now, err := s.counters(ctx)
 	if err == nil && after.Epochs < counted.Epochs {
-		err = errors.New("the primary's process is another one than before")
+		err = errors.New("the primary's process has changed")
 	}
 	if err == nil {
 		p.split["epochs"].add(float64(after.Epochs-counted.Epochs) / now.Sub(began).Seconds())
@@ -146,18 +146,18 @@ func (p *idling) loads(s *stage) []Load { return []Load{s.steady("P7", "idle", i
 func (p *idling) rows() []Row {
 	const core = "% of a core"
 	cpu := row("P7", "idle guest, processor time of its processes on both hosts", core, *p.cpu.protected).atMost(idleCPUTarget).beside(p.cpu.solo.median()).
-		noted("the guest has nothing to do for %s, and nobody asks the daemons; the baseline is the same guest alone, on one host. Epochs are those a second, the end of the load before included. "+
-			"What is left are heartbeats: each process wakes up for its own and for the other's, every %s", idleStretch, link.DefaultHeartbeat)
+		noted("the guest and the daemons are idle for %s; the baseline is the same guest running solo. "+
+			"Epochs are per second, including the end of the preceding load. The remainder is heartbeats, which each process sends and receives every %s", idleStretch, link.DefaultHeartbeat)
 	cpu.Phases = map[string]Phase{
 		"primary": p.split["primary"].phase(core), "replica": p.split["replica"].phase(core), "epochs": p.split["epochs"].phase("1/s"),
 	}
 	return []Row{
 		cpu,
 		row("P7", "idle guest, between its hosts' processes", "kB/s", *p.wire).atMost(idleWireTarget).beside(0).
-			noted("whole Ethernet frames in both directions, as the interface of the replication network counts them; a guest alone sends nothing there"),
+			noted("Ethernet frames in both directions, counted at the replication interface; a solo guest sends nothing there"),
 		row("P7", "idle guest, daemons of its hosts", core, *p.daemons.protected).beside(p.daemons.solo.median()).
-			noted("they are there for all guests together; the baseline is one host's daemon, because the other host is off"),
+			noted("shared by all guests; the baseline is one host's daemon, because the other host is off"),
 		row("P7", "idle guest, network of the daemons", "kB/s", *p.control.protected).beside(p.control.solo.median()).
-			noted("Raft, gossip and calls, which are there for all guests together, at the interfaces of both hosts; the baseline is that of one host"),
+			noted("Raft, gossip and RPC traffic, shared by all guests, at the interfaces of both hosts; the baseline is one host"),
 	}
 }

@@ -42,7 +42,7 @@ func (b *bench) lockstep(ctx context.Context) error {
 					return err
 				}
 				if err := b.askInTurn(ctx, s, turn.alike, turn.differing); err != nil {
-					return fmt.Errorf("with the mode %s: %w", turn.mode, err)
+					return fmt.Errorf("in mode %s: %w", turn.mode, err)
 				}
 			}
 			other, err := s.Separate(ctx)
@@ -53,7 +53,7 @@ func (b *bench) lockstep(ctx context.Context) error {
 				err = s.Reunite(ctx, other)
 			}
 			if err != nil {
-				return fmt.Errorf("alone: %w", err)
+				return fmt.Errorf("solo: %w", err)
 			}
 		}
 		for _, c := range []struct {
@@ -65,9 +65,9 @@ func (b *bench) lockstep(ctx context.Context) error {
 			b.add(row(lockstepID, "the replica's processor time for a GET, "+c.name, "us", c.replica))
 		}
 		b.add(row(lockstepID, "GET, added at p50 in lockstep", "ms", samples{always.alike.median() - alone.alike.median()}).atMost(lockstepAddedTarget).
-			noted("the link's round trip is in it, and the target is without that"))
+			noted("includes the link's round trip, which the target excludes"))
 		b.add(row(lockstepID, "a connection for each request, in the mode lockstep", "ms", chosen.differing).against(checkpoints.differing.median()).atMost(differingTarget).
-			noted("the mean of a stretch in which lockstep is tried; the baseline has checkpoints"))
+			noted("the mean over an interval in which lockstep is attempted; the baseline uses checkpoints"))
 		return nil
 	})
 }

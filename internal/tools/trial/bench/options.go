@@ -36,7 +36,7 @@ func Metrics() (all [][2]string) {
 func (o Options) Check() error {
 	what, err := o.metrics()
 	if err == nil && o.Profile != "" && !hasProfile(what) {
-		return fmt.Errorf("only %s have profiles, and none of them is measured", strings.Join(profiledIDs, ", "))
+		return fmt.Errorf("only %s can be profiled, and none of them is selected", strings.Join(profiledIDs, ", "))
 	}
 	return err
 }
@@ -49,7 +49,7 @@ func (o Options) metrics() ([]metric, error) {
 	wanted := len(what)
 	what = slices.DeleteFunc(what, func(m metric) bool { return m.stock })
 	if len(o.Only) > 0 && len(what) < wanted {
-		return nil, errors.New("P6 needs a guest with a stock kernel: name it with --kernel and --initrd, or run `make bench`. P6/load does without")
+		return nil, errors.New("P6 needs a guest with a stock kernel: specify --kernel and --initrd, or run `make bench`. P6/load does not need one")
 	}
 	return what, nil
 }

@@ -130,7 +130,7 @@ func figures(reports []*Report, ids []string) string {
 			machine, _, _ := strings.Cut(r.Machine, " ")
 			for _, row := range r.Rows {
 				if row.ID == id && row.Target != nil {
-					name := casePrefixes[id] + row.Case
+					name := casePrefixes[id] + row.caption()
 					add(&cases, name)
 					add(&machines, machine)
 					add(&commits, fmt.Sprintf("`%.8s`", r.Commit))
@@ -141,7 +141,7 @@ func figures(reports []*Report, ids []string) string {
 	}
 	slices.Sort(machines)
 	var b strings.Builder
-	fmt.Fprintf(&b, "| | %s-core host |\n|---|%s\n", strings.Join(machines, "-core host | "), strings.Repeat("---|", len(machines)))
+	fmt.Fprintf(&b, "| Measurement | %s-core host |\n|---|%s\n", strings.Join(machines, "-core host | "), strings.Repeat("---|", len(machines)))
 	for _, name := range cases {
 		b.WriteString("| " + name)
 		for _, machine := range machines {

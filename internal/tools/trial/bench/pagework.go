@@ -31,7 +31,7 @@ func (b *bench) pageWork(ctx context.Context) error {
 	if runtime.NumCPU() >= sharedCPUs {
 		r = r.atMost(sharedTarget)
 	}
-	b.add(r.noted("baseline: 1 vCPU; the target needs a processor for each vCPU"))
+	b.add(r.noted("baseline: 1 vCPU; the target requires one CPU per vCPU"))
 	return nil
 }
 
@@ -54,7 +54,7 @@ func (b *bench) patchTimes(ctx context.Context, cpus int) (times samples, err er
 			return times, err
 		case i == 0: // it fills the cache
 		case sent.Delta < sharedPages:
-			return times, fmt.Errorf("%d pages were patched where the guest writes to %d", sent.Delta, sharedPages)
+			return times, fmt.Errorf("%d pages were patched, but the guest writes to %d", sent.Delta, sharedPages)
 		default:
 			times.addTime(p.full.Timings.Copy)
 		}

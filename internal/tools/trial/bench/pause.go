@@ -99,7 +99,7 @@ func (p *pauser) turn(ctx context.Context, plain bool) error {
 	case err := <-p.done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the guest does not pause: %w", context.Cause(ctx))
+		return fmt.Errorf("the guest did not pause: %w", context.Cause(ctx))
 	}
 }
 
@@ -109,7 +109,7 @@ func (p *pauser) checkpoint(ctx context.Context, pages int, split phases) error 
 		return err
 	}
 	if n := len(p.full.Pages); n < pages || n > pages+8 { // the mailbox is one more
-		return fmt.Errorf("%d pages are dirty where the guest writes to %d", n, pages)
+		return fmt.Errorf("%d pages are dirty, but the guest writes to %d", n, pages)
 	}
 	t := p.full.Timings
 	split.add("stop", t.Stop)
@@ -143,7 +143,7 @@ func (b *bench) pauseRow(ctx context.Context, pages int) (_ Row, err error) {
 		base.addTime(p.base)
 	}
 	return row("P1", fmt.Sprintf("%d pages", pages), "ms", full).against(base.median()).atMost(pauseTarget).split(split).
-		noted("from the request until the vCPU may go on; baseline: stopping it, saving its state and copying the same pages, in turns with the checkpoints"), nil
+		noted("from the request until the vCPU can resume; baseline: stopping it, saving its state and copying the same pages, alternating with the checkpoints"), nil
 }
 
 // growth measures what the size of a guest adds to the cost of an epoch with the same dirty pages (P9). Most of the memory is never
@@ -185,8 +185,8 @@ func (b *bench) growth(ctx context.Context) (err error) {
 		what, note string
 		samples    func(*size) samples
 	}{
-		{"pause", "the same pause, of larger guests", func(s *size) samples { return s.took }},
-		{"epoch", "what the guest takes to write to these pages, and the pause", func(s *size) samples { return s.epoch }},
+		{"pause", "the same pause for larger guests", func(s *size) samples { return s.took }},
+		{"epoch", "the time to write to these pages, plus the pause", func(s *size) samples { return s.epoch }},
 	} {
 		for i, s := range sizes {
 			r := row("P9", fmt.Sprintf("%s, %d pages, %s", of.what, growPages, s.name), "ms", of.samples(s))
@@ -195,7 +195,7 @@ func (b *bench) growth(ctx context.Context) (err error) {
 			}
 			if i > 0 {
 				r = r.against(of.samples(sizes[0]).median()).atMost(growTarget).
-					noted("%s; vCPUs beyond the first sleep, and KVM is asked less about those than about others. The guests take turns, and stand still in between", of.note)
+					noted("%s; additional vCPUs are halted and need fewer KVM calls. The guests run in turn and are paused in between", of.note)
 			}
 			b.add(r)
 		}

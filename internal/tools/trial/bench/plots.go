@@ -31,7 +31,7 @@ var charts = []chart{
 // WritePlots draws the report's charts into a directory.
 func (r *Report) WritePlots(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make the directory for charts: %w", err)
+		return fmt.Errorf("create the chart directory: %w", err)
 	}
 	for _, c := range charts {
 		picture := c.make(r.Rows)
@@ -51,17 +51,17 @@ func (r *Report) WritePlots(dir string) error {
 
 // throughputChart compares protected guests with themselves alone. Of a server's rows, the one that has a target counts.
 func throughputChart(rows []Row) svg {
-	c := plot.Bars{Title: "Throughput of a protected guest", Unit: "percent of what it does without protection", Most: 100, Mark: "target"}
+	c := plot.Bars{Title: "Throughput of a protected guest", Unit: "percent of unprotected throughput", Most: 100, Mark: "target"}
 	for _, r := range rows {
 		if !strings.HasPrefix(r.ID, "P2") || r.Ratio == nil || r.Target == nil {
 			continue
 		}
 		label := fmt.Sprintf("%.0f %%", 100**r.Ratio)
 		if r.Unit == "1/s" { // what a reader can imagine
-			label += fmt.Sprintf(": %s of %s a second", plot.Number(r.Value), plot.Number(*r.Baseline))
+			label += fmt.Sprintf(": %s of %s per second", plot.Number(r.Value), plot.Number(*r.Baseline))
 		}
 		c.Bars = append(c.Bars, plot.Bar{
-			Name: r.Case, Parts: []float64{100 * *r.Ratio}, Mark: 100 * *r.Target,
+			Name: r.caption(), Parts: []float64{100 * *r.Ratio}, Mark: 100 * *r.Target,
 			Label: label,
 		})
 	}
@@ -73,7 +73,7 @@ func throughputChart(rows []Row) svg {
 
 // latencyChart divides what one client waits into what it waits anyway and what protection adds.
 func latencyChart(rows []Row) svg {
-	c := plot.Bars{Title: "How long one client waits for a reply", Unit: "milliseconds", Series: []string{"without protection", "added by protection"}}
+	c := plot.Bars{Title: "Reply latency for one client", Unit: "milliseconds", Series: []string{"without protection", "added by protection"}}
 	for _, r := range rows {
 		command, closedLoop := strings.CutSuffix(r.Case, closedLoopCase)
 		if r.ID != askingID || !closedLoop {
@@ -89,7 +89,7 @@ func latencyChart(rows []Row) svg {
 		}{{"median", r.P50, rows[i].P50}, {"slowest 1 %", r.P99, rows[i].P99}} {
 			added, label := min(max(at.added, 0), at.all), plot.Number(at.all)+" ms"
 			if added > 0 {
-				label += fmt.Sprintf(", %s of them added", plot.Number(added))
+				label += fmt.Sprintf(", %s added", plot.Number(added))
 			}
 			c.Bars = append(c.Bars, plot.Bar{Name: command + ", " + at.name, Parts: []float64{at.all - added, added}, Label: label})
 		}
@@ -102,13 +102,13 @@ func latencyChart(rows []Row) svg {
 
 // takeoverChart divides the time without a reply after a fault.
 func takeoverChart(rows []Row) svg {
-	c := plot.Bars{Title: "From a fault to the next reply", Unit: "milliseconds, medians of the parts",
+	c := plot.Bars{Title: "Failover time, from fault to first reply", Unit: "milliseconds, median of each phase",
 		Series: []string{"detect", "decide", "activate", "announce", "first reply"}}
 	for _, r := range rows {
 		if r.ID != "P4" || r.Phases == nil || r.Samples == 0 {
 			continue
 		}
-		b := plot.Bar{Name: r.Case, Label: plot.Number(r.Value) + " ms"}
+		b := plot.Bar{Name: r.caption(), Label: plot.Number(r.Value) + " ms"}
 		for _, name := range takeoverPhases {
 			b.Parts = append(b.Parts, r.Phases[name].P50/1000)
 		}
@@ -122,7 +122,7 @@ func takeoverChart(rows []Row) svg {
 
 // pauseChart has the pause of a checkpoint against its pages.
 func pauseChart(rows []Row) svg {
-	pause, base := plot.Line{Name: "pause of a checkpoint"}, plot.Line{Name: "stopping the guest, saving its state, copying the pages"}
+	pause, base := plot.Line{Name: "checkpoint pause"}, plot.Line{Name: "stopping the guest, saving its state, copying the pages"}
 	for _, r := range rows {
 		var pages float64
 		if r.ID != "P1" || r.Baseline == nil {
@@ -137,5 +137,5 @@ func pauseChart(rows []Row) svg {
 	if len(pause.Points) == 0 {
 		return nil
 	}
-	return plot.Lines{Title: "How long a guest stands still for a checkpoint", XUnit: "pages that the guest has written since the last one", YUnit: "milliseconds", Lines: []plot.Line{pause, base}}
+	return plot.Lines{Title: "Guest pause per checkpoint", XUnit: "pages dirtied since the previous checkpoint", YUnit: "milliseconds", Lines: []plot.Line{pause, base}}
 }

@@ -38,10 +38,10 @@ func TestPlotsAreXMLWithTheirText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string][]string{
-		"throughput.svg": {`a <guest> & "its" work`, "99 %: 990 of 1,000 a second", "percent of what it does without protection"},
+		"throughput.svg": {`a <guest> & "its" work`, "99 %: 990 of 1,000 per second", "percent of unprotected throughput"},
 		"latency.svg":    {"GET, median", "milliseconds", "added by protection"},
-		"takeover.svg":   {"the process that runs the guest is killed, leader on the witness", "20 ms", "detect"},
-		"pause.svg":      {"milliseconds", "pages that the guest has written since the last one"},
+		"takeover.svg":   {"guest process killed, leader on the witness", "20 ms", "detect"},
+		"pause.svg":      {"milliseconds", "pages dirtied since the previous checkpoint"},
 	} {
 		texts := textsOf(t, filepath.Join(dir, name))
 		for _, s := range want {

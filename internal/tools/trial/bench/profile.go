@@ -91,7 +91,7 @@ func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Pr
 	}
 	s.Stop()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("make the directory for profiles: %w", err)
+		return nil, fmt.Errorf("create the profile directory: %w", err)
 	}
 	// The session that writes there may have another working directory.
 	if dir, err = filepath.Abs(dir); err != nil {

@@ -66,9 +66,10 @@ func (b *bench) protecting(ctx context.Context, size string) (err error) {
 		usual := alone.quantiles()
 		r := row("P6", "a stock kernel with "+size+" becomes protected, the longest time without an answer", "ms", becoming)
 		r.Value = r.P99
-		b.add(r.atMost(stillTarget).split(split).noted("a client asks %s after each answer; the longest of all rounds counts. With nothing happening, for %s a round, it is %s ms (p50), %s ms (longest). "+
-			"In the phases \"no processor\" a thread that the answer needed was ready, and others had the %d of this machine: the guest's vCPU, the one that moves its packets, or the client. "+
-			"A guest that sleeps has nothing to do, or waits for the replica. On a host emulated by QEMU it may also have slept through an interrupt (tests/lab/README.md, lost wake-ups)",
+		b.add(r.atMost(stillTarget).split(split).noted("a client sends a request %s after each reply; the maximum of all rounds counts. "+
+			"Undisturbed, at %s per round, it is %s ms (p50), %s ms (max). "+
+			"In the \"no processor\" phases the vCPU, the packet thread or the client was waiting for one of the %d CPUs. "+
+			"A sleeping guest is idle or waiting for the replica. On a host emulated by QEMU it may also have missed an interrupt (tests/lab/README.md, lost wake-ups)",
 			askEvery, looksEvery, number(round(usual.p50)), number(round(usual.p99)), runtime.NumCPU()))
 	}()
 	for i := range b.count(5, 1) {
@@ -95,7 +96,7 @@ func (b *bench) protecting(ctx context.Context, size string) (err error) {
 		split.add("no processor", took.vcpu)
 		split.add("no processor, packets", took.packets)
 		split.add("no processor, client", took.client)
-		b.tell("protected; the longest time without an answer was %s ms, and for %s ms of them somebody had no processor. Before that it was %s ms, and %s ms",
+		b.tell("protected; the longest reply gap was %s ms, including %s ms of CPU wait. Before the sync: %s ms and %s ms",
 			number(round(becoming[i])), number(round(milliseconds(took.waited()))), number(round(alone[i])), number(round(milliseconds(before.waited()))))
 	}
 	return nil
@@ -131,7 +132,7 @@ func (b *bench) startStock(ctx context.Context, s *demo.Stage, size string) (*st
 			return newStockClient(conn)
 		}
 		if e := wait(ctx, 200*time.Millisecond); e != nil {
-			return nil, fmt.Errorf("the guest does not answer: %w (%w)", e, err)
+			return nil, fmt.Errorf("the guest is not responding: %w (%w)", e, err)
 		}
 	}
 }
@@ -151,7 +152,7 @@ func (b *bench) aloneAgain(ctx context.Context, s *demo.Stage, replica *demo.Nod
 	if err := s.AwaitVoters(ctx); err != nil {
 		return err
 	}
-	_, err := s.AwaitGuest(ctx, "the guest was alone", func(g *console.Guest) bool { return g.State == "solo" })
+	_, err := s.AwaitGuest(ctx, "the guest was solo", func(g *console.Guest) bool { return g.State == "solo" })
 	return err
 }
 
@@ -200,7 +201,7 @@ func newStockClient(conn net.Conn) (*stockClient, error) {
 		return nil, fmt.Errorf("take over the connection to the guest: %w", err)
 	}
 	if err := unix.SetNonblock(int(f.Fd()), false); err != nil {
-		return nil, errors.Join(fmt.Errorf("have reads from the guest block: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("set the guest connection to blocking mode: %w", err), f.Close())
 	}
 	return &stockClient{conn: f, changed: make(chan struct{})}, nil
 }
@@ -315,11 +316,11 @@ func (c *stockClient) longest(ctx context.Context, s *demo.Stage, lasts time.Dur
 		}
 		c.mu.Lock()
 		if ctx.Err() != nil {
-			return silence{}, fmt.Errorf("after %d answers the guest gives none: %w", c.answers, context.Cause(ctx))
+			return silence{}, fmt.Errorf("the guest stopped responding after %d replies: %w", c.answers, context.Cause(ctx))
 		}
 	}
 	if c.err != nil {
-		return silence{}, fmt.Errorf("after %d answers of the guest: %w", c.answers, c.err)
+		return silence{}, fmt.Errorf("after %d replies from the guest: %w", c.answers, c.err)
 	}
 	return c.worst, nil
 }

@@ -133,7 +133,7 @@ func (r *Report) Missed() error {
 	var errs []error
 	for _, row := range r.Rows {
 		if row.Reached != nil && !*row.Reached {
-			errs = append(errs, fmt.Errorf("%s, %s: the target is missed", row.ID, row.Case))
+			errs = append(errs, fmt.Errorf("%s, %s: target missed", row.ID, row.caption()))
 		}
 	}
 	return errors.Join(errs...)
@@ -149,7 +149,7 @@ func ReadReport(path string) (*Report, error) {
 	}
 	var r Report
 	if err := json.Unmarshal(b, &r); err != nil {
-		return nil, fmt.Errorf("%s is no report: %w", path, err)
+		return nil, fmt.Errorf("%s is not a report: %w", path, err)
 	}
 	return &r, nil
 }

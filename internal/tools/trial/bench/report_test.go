@@ -69,7 +69,7 @@ func TestMissedTargetsAreNamed(t *testing.T) {
 		t.Errorf("none is missed, and yet: %v", err)
 	}
 	r.Rows = append(r.Rows, row("P4", "host silent", "ms", samples{160}).atMost(150))
-	if err := r.Missed(); err == nil || err.Error() != "P4, host silent: the target is missed" {
+	if err := r.Missed(); err == nil || err.Error() != "P4, host silent: target missed" {
 		t.Error(err)
 	}
 }

@@ -77,7 +77,7 @@ func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 	s.conn, s.sent = tls.Client(c, identity.ClientConfig(streamPeer, pki.ALPNStream)), &c.sent
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := s.conn.SetDeadline(deadline); err != nil {
-			return nil, fmt.Errorf("bound the stream's waiting: %w", err)
+			return nil, fmt.Errorf("set the stream timeout: %w", err)
 		}
 	}
 	s.encoder = checkpoint.NewEncoder(checkpoint.EncoderConfig{CachePages: checkpoint.DefaultCachePages})
@@ -92,7 +92,7 @@ const streamPeer = "bench"
 func throwawayIdentity() (*pki.Identity, error) {
 	dir, err := os.MkdirTemp("", "pollux-bench-")
 	if err != nil {
-		return nil, fmt.Errorf("make a directory for certificates: %w", err)
+		return nil, fmt.Errorf("create a certificate directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	if _, _, err := pki.Found(dir, streamPeer); err != nil {
@@ -146,7 +146,7 @@ func (s *stream) send(e *checkpoint.Epoch) (sending, error) {
 	}
 	a, ok := m.(*checkpoint.Ack)
 	if !ok || a.Epoch != e.Number || a.Digest != stats.Digest {
-		return sending{}, fmt.Errorf("the answer to epoch %d is %T %+v", e.Number, m, m)
+		return sending{}, fmt.Errorf("the reply to epoch %d is %T %+v", e.Number, m, m)
 	}
 	return sending{wireBytes: s.sent.Load() - before, stats: stats, ack: time.Since(sent)}, nil
 }

@@ -38,11 +38,11 @@ func (b *bench) switchover(ctx context.Context, s *demo.Stage, recorder *history
 	defer func() {
 		q := usual.quantiles()
 		b.add(row(switchID, fmt.Sprintf("%d clients, the longest gap of any of them", switchClients), "ms", gaps).atMost(switchTarget).
-			noted("the longest time between two replies on one connection around a switchover, what the client pauses between them included; "+
-				"with nothing happening for as long it is %s ms (p50), %s ms (p99). A client whose request was lost on the way sends it again after 200 ms",
+			noted("the longest time between two replies on one connection around a switchover, including client think time; "+
+				"undisturbed it is %s ms (p50), %s ms (p99). A lost request is retransmitted after 200 ms",
 				number(round(q.p50)), number(round(q.p99))))
 		b.add(row(switchID, fmt.Sprintf("%d clients, no reply to any of them", switchClients), "ms", silences).
-			noted("the longest time around a switchover in which no client got a reply: how long the guest could not be reached"))
+			noted("the longest time around a switchover in which no client received a reply"))
 	}()
 	for range b.count(20, 5) {
 		if err := recorder.AwaitReplies(ctx, recorder.Now(), switchClients); err != nil {
@@ -53,7 +53,7 @@ func (b *bench) switchover(ctx context.Context, s *demo.Stage, recorder *history
 			return err
 		}
 		if err := recorder.AwaitReplies(ctx, recorder.Now(), switchClients); err != nil {
-			return fmt.Errorf("not every client gets replies after the switchover: %w", err)
+			return fmt.Errorf("some clients receive no replies after the switchover: %w", err)
 		}
 		end := recorder.Now()
 		gaps.addTime(recorder.LongestWait(begin, end))

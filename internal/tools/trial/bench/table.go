@@ -25,7 +25,7 @@ func (r *Report) WriteTable(w io.Writer) {
 	fmt.Fprintln(t, "ID\tCASE\tVALUE\tP50\tP90\tP99\tSAMPLES\tBASELINE\tRATIO\tTARGET\tREACHED")
 	for _, row := range r.Rows {
 		fmt.Fprintln(t, strings.Join([]string{
-			row.ID, row.Case, number(row.Value) + " " + row.Unit, number(row.P50), number(row.P90), number(row.P99),
+			row.ID, row.caption(), number(row.Value) + " " + row.Unit, number(row.P50), number(row.P90), number(row.P99),
 			strconv.Itoa(row.Samples), optional(row.Baseline), optional(row.Ratio), row.target(), row.verdict(),
 		}, "\t"))
 	}
@@ -46,7 +46,7 @@ func (r *Report) writeNotes(w io.Writer) {
 		if cases[key] == nil {
 			order = append(order, key)
 		}
-		cases[key] = append(cases[key], row.Case)
+		cases[key] = append(cases[key], row.caption())
 	}
 	for _, key := range order {
 		fmt.Fprintf(w, "\n%s, %s: %s.\n", key[0], strings.Join(cases[key], "; "), key[1])
@@ -67,7 +67,7 @@ func (r *Report) writePhases(w io.Writer) {
 		}
 		for _, name := range slices.SortedFunc(maps.Keys(row.Phases), comparePhases) {
 			p := row.Phases[name]
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s %s\t%s\t%s\t%d\n", row.ID, row.Case, name, number(p.P50), p.Unit, number(p.P90), number(p.P99), p.Samples)
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s %s\t%s\t%s\t%d\n", row.ID, row.caption(), name, number(p.P50), p.Unit, number(p.P90), number(p.P99), p.Samples)
 		}
 	}
 	t.Flush()

@@ -40,7 +40,7 @@ func (b *bench) takeovers(ctx context.Context, t takeover) error {
 	case result.Error != "":
 		err = errors.New(result.Error)
 	default:
-		err = fmt.Errorf("the clients saw what they must not see, or not everything could be checked: %d acknowledged writes lost, %d connections reset, %d stale reads, history linearizable: %v, %v",
+		err = fmt.Errorf("the consistency check failed or is incomplete: %d acknowledged writes lost, %d connections reset, %d stale reads, history linearizable: %v, %v",
 			result.LostWrites, result.Resets, result.StaleReads, result.Linearizable, result.Findings)
 	}
 	return errors.Join(err, context.Cause(ctx))
@@ -90,8 +90,8 @@ func takeoverRows(t takeover, result *demo.Result) []Row {
 			continue
 		}
 		r := row("P4", t.about+", "+k.name, "ms", k.took).split(k.split).
-			noted("from the fault to the first reply that a client got after it; seed %d, %d acknowledged writes, %d lost, %d connections reset; "+
-				"phases: from the primary's last sign of life to the question, Raft, until the guest runs, until a frame of its leaves; the rest is what they leave", result.Seed, result.Acknowledged, result.LostWrites, result.Resets)
+			noted("from the fault to the first client reply; seed %d, %d acknowledged writes, %d lost, %d connections reset; phases: "+
+				"detection since the primary's last heartbeat, Raft, resuming the guest, first outgoing frame, and the remainder", result.Seed, result.Acknowledged, result.LostWrites, result.Resets)
 		if k.target {
 			r = r.atMost(t.target)
 		}

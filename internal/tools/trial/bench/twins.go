@@ -173,7 +173,7 @@ func (t *twins) compare(ctx context.Context) error {
 			return nil
 		}
 		if wait(ctx, 10*time.Millisecond) != nil {
-			return errors.New("the replica's memory is not the guest's")
+			return errors.New("the replica's memory differs from the guest's")
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (b *bench) upkeep(ctx context.Context) error {
 	defer func() {
 		for _, c := range chores {
 			b.add(row("P12", "replies during "+c.name, "1/s", c.rate).against(c.usualRate.median()).toReach(upkeepTarget).
-				noted("to %d clients, from the command's start to its end, which are %s ms (p50). The guest has been sent %d MB before. Baseline: for as long again, with nothing happening",
+				noted("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: an undisturbed period of the same length",
 					upkeepClients, number(round(c.took.median())), storedBytes/1_000_000))
 			b.add(row("P12", "the longest gap of any client during "+c.name, "ms", c.gap).against(c.usualGap.median()))
 		}

@@ -34,11 +34,11 @@ func (b *bench) wire(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		const what = "all bytes that TCP is given: pages, machine state, framing, TLS; what is written is random and starts at any byte of a page"
+		const what = "all TCP payload: pages, VM state, framing, TLS; writes are random data at random offsets in a page"
 		if c.target {
 			r = r.atMost(wireTarget).noted(what)
 		} else {
-			r = r.noted("%s, so that the changed bytes alone are %.3f of the page and the target is out of reach: for orientation", what,
+			r = r.noted("%s, so the changed bytes alone are %.3f of the page and the target is unreachable: for reference only", what,
 				float64(c.leastBytes)/memory.PageSize)
 		}
 		b.add(r)
@@ -81,7 +81,7 @@ func (b *bench) wireRow(ctx context.Context, name string, c changes) (_ Row, err
 				return Row{}, err
 			}
 		case <-ctx.Done():
-			return Row{}, fmt.Errorf("the guest does not pause: %w", context.Cause(ctx))
+			return Row{}, fmt.Errorf("the guest did not pause: %w", context.Cause(ctx))
 		}
 		sent, err := s.send(&checkpoint.Epoch{Number: pact.Epoch(i + 1), Term: 1, Pages: capture.Pages, Data: capture.Data, Zero: capture.Zero, Patches: patches, State: capture.State})
 		if err != nil {
@@ -102,7 +102,7 @@ func (b *bench) wireRow(ctx context.Context, name string, c changes) (_ Row, err
 	}
 	for _, page := range last {
 		if !bytes.Equal(s.replica.Page(int(page)), guest.machine.RAM().Page(int(page))) {
-			return Row{}, fmt.Errorf("page %d is not what was sent", page)
+			return Row{}, fmt.Errorf("page %d differs from what was sent", page)
 		}
 	}
 	return row("P5", name, "bytes/page", perPage).against(memory.PageSize).split(split), nil

@@ -185,7 +185,7 @@ func (c *cluster) host(name string) (*node, error) {
 			return n, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no host %q", name)
+	return nil, fmt.Errorf("no such host %q", name)
 }
 
 // other is the other host.
@@ -231,7 +231,7 @@ func (n *node) daemonProcess() (int, error) {
 			return p.Own, nil
 		}
 	}
-	return 0, fmt.Errorf("machine %s has no daemon", n.Name)
+	return 0, fmt.Errorf("member %s has no daemon", n.Name)
 }
 
 // killDaemon kills the node's daemon, and nothing else.
@@ -298,7 +298,7 @@ func (c *cluster) join(ctx context.Context, n *node, members int) error {
 	if err := n.start(); err != nil {
 		return err
 	}
-	return c.await(ctx, first, "to know "+n.Name, func(s *console.ClusterStatus) bool { return s.Quorum.Healthy && len(s.Members) == members })
+	return c.await(ctx, first, "to discover "+n.Name, func(s *console.ClusterStatus) bool { return s.Quorum.Healthy && len(s.Members) == members })
 }
 
 // allVote says whether all three vote and can be reached.
@@ -313,7 +313,7 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 	defer waiting(c.tell, func() string {
 		mu.Lock()
 		defer mu.Unlock()
-		return fmt.Sprintf("for %s %s; last answer: %v", n.Name, what, last)
+		return fmt.Sprintf("for %s %s; last response: %v", n.Name, what, last)
 	})()
 	for {
 		began := time.Now()
@@ -335,14 +335,14 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 			}
 			select {
 			case <-n.daemon.Over():
-				return fmt.Errorf("the daemon of %s has ended (%s):\n%s", n.Name, n.daemon.Ended(), n.lastWords())
+				return fmt.Errorf("the daemon of %s exited (%s):\n%s", n.Name, n.daemon.Ended(), n.lastWords())
 			default:
 			}
 		}
 		select {
 		case <-time.After(c.pollPause(50*time.Millisecond, time.Since(began))):
 		case <-ctx.Done():
-			return fmt.Errorf("waited in vain for %s %s: %w (last answer: %w)", n.Name, what, ctx.Err(), last)
+			return fmt.Errorf("gave up waiting for %s %s: %w (last response: %w)", n.Name, what, ctx.Err(), last)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func startLoad(l *testbed.Lab) (*load, error) {
 		_ = b.cmd.Wait() // how it ended is in its ProcessState
 		b.mu.Lock()
 		if !b.stopped {
-			b.failure = fmt.Errorf("redis-benchmark has ended by itself (%s): %s", b.cmd.ProcessState, b.lastWords())
+			b.failure = fmt.Errorf("redis-benchmark exited unexpectedly (%s): %s", b.cmd.ProcessState, b.lastWords())
 		}
 		b.mu.Unlock()
 		close(b.over)

@@ -134,7 +134,7 @@ func (m *monitor) await(ctx context.Context, what string, wanted func(*console.G
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return g, fmt.Errorf("waited in vain until %s (%w); the guest is: %s", what, context.Cause(ctx), m.state())
+			return g, fmt.Errorf("gave up waiting until %s (%w); the guest is: %s", what, context.Cause(ctx), m.state())
 		}
 	}
 }

@@ -104,21 +104,21 @@ func (o *Options) Validate() error {
 	}
 	switch {
 	case o.Fault != "" && !slices.Contains(Faults, o.Fault):
-		return fmt.Errorf("%w: unknown fault %q; there are %s", ErrUsage, o.Fault, FaultNames())
+		return fmt.Errorf("%w: unknown fault %q; valid faults: %s", ErrUsage, o.Fault, FaultNames())
 	case !slices.Contains([]During{DuringNothing, DuringResync, DuringSwitchover}, o.During):
-		return fmt.Errorf("%w: --during %q: none, resync or switchover", ErrUsage, o.During)
+		return fmt.Errorf("%w: --during %q: use none, resync or switchover", ErrUsage, o.During)
 	case !slices.Contains([]Victim{VictimPrimary, VictimReplica, VictimWitness}, o.Victim):
-		return fmt.Errorf("%w: --victim %q: primary, replica or witness", ErrUsage, o.Victim)
+		return fmt.Errorf("%w: --victim %q: use primary, replica or witness", ErrUsage, o.Victim)
 	case o.Fault == "" && (o.During != DuringNothing || o.Twice || o.Victim != VictimPrimary):
-		return fmt.Errorf("%w: --during, --twice and --victim say when and where a fault comes: name one with --fault", ErrUsage)
+		return fmt.Errorf("%w: --during, --twice and --victim require --fault", ErrUsage)
 	case o.Victim == VictimWitness && (o.Fault == Kill || o.Fault == Link || o.Fault == Memory):
-		return fmt.Errorf("%w: a witness has no guest and no replication link: --fault %s can't hit it", ErrUsage, o.Fault)
+		return fmt.Errorf("%w: a witness has no guest and no replication link: --fault %s does not apply", ErrUsage, o.Fault)
 	case o.Victim != VictimPrimary && o.During != DuringNothing:
-		return fmt.Errorf("%w: --during %s chooses its victims itself", ErrUsage, o.During)
+		return fmt.Errorf("%w: --during %s selects the victim automatically", ErrUsage, o.During)
 	case o.Silence < 0:
-		return fmt.Errorf("%w: --silence %v: a time like 1s", ErrUsage, o.Silence)
+		return fmt.Errorf("%w: --silence %v: use a duration such as 1s", ErrUsage, o.Silence)
 	case o.Fault != "" && o.Rounds < 1:
-		return fmt.Errorf("%w: --rounds %d: at least 1", ErrUsage, o.Rounds)
+		return fmt.Errorf("%w: --rounds %d: must be at least 1", ErrUsage, o.Rounds)
 	}
 	return nil
 }

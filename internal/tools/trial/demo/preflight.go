@@ -32,11 +32,11 @@ func preflight(errs ...error) error {
 	// A user namespace maps one user only; that is enough, but the kernel must allow it.
 	if os.Geteuid() != 0 {
 		if b, err := os.ReadFile("/proc/sys/user/max_user_namespaces"); err == nil && string(b) == "0\n" {
-			errs = append(errs, errors.New("user namespaces are switched off; run it as root, or as root: sysctl user.max_user_namespaces=10000"))
+			errs = append(errs, errors.New("user namespaces are disabled; run it as root, or as root: sysctl user.max_user_namespaces=10000"))
 		}
 	}
 	if len(errs) > 0 {
-		return fmt.Errorf("this machine can't run the demo yet:\n%w", errors.Join(errs...))
+		return fmt.Errorf("this system cannot run the demo yet:\n%w", errors.Join(errs...))
 	}
 	return nil
 }

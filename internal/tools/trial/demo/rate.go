@@ -42,11 +42,11 @@ func parseRate(out []byte, command string) (float64, error) {
 	r.FieldsPerRecord = -1
 	lines, err := r.ReadAll()
 	if err != nil {
-		return 0, fmt.Errorf("what redis-benchmark wrote: %w", err)
+		return 0, fmt.Errorf("parse the redis-benchmark output: %w", err)
 	}
 	i := slices.IndexFunc(lines, func(f []string) bool { return len(f) > 1 && f[0] == command })
 	if i < 0 {
-		return 0, fmt.Errorf("redis-benchmark wrote nothing of %s: %q", command, out)
+		return 0, fmt.Errorf("redis-benchmark reported no result for %s: %q", command, out)
 	}
 	return strconv.ParseFloat(lines[i][1], 64)
 }

@@ -153,14 +153,14 @@ func (r *Result) WriteText(w io.Writer) {
 	line("TCP connections reset", "%d", r.Resets)
 	line("stale reads", "%d", r.StaleReads)
 	if r.CorruptReads+r.Duplicated+r.ServerErrors > 0 {
-		line("corrupt reads, doubled writes, errors", "%d, %d, %d", r.CorruptReads, r.Duplicated, r.ServerErrors)
+		line("corrupt reads, duplicate writes, errors", "%d, %d, %d", r.CorruptReads, r.Duplicated, r.ServerErrors)
 	}
 	line("history linearizable", "%s", r.Linearizable)
 	if r.TakeoverMsMax > 0 {
 		if len(r.Strikes) == 1 {
-			line("takeover: first reply after", "%.1f ms", r.TakeoverMsMax)
+			line("failover: first reply after", "%.1f ms", r.TakeoverMsMax)
 		} else {
-			line("takeover: first reply after", "%.1f ms (p50), %.1f ms (max)", r.TakeoverMsP50, r.TakeoverMsMax)
+			line("failover: first reply after", "%.1f ms (p50), %.1f ms (max)", r.TakeoverMsP50, r.TakeoverMsMax)
 		}
 	}
 	if r.Elections > 0 {
@@ -169,7 +169,7 @@ func (r *Result) WriteText(w io.Writer) {
 	if r.SwitchoverGapMs > 0 {
 		line("planned switchover: longest gap", "%.1f ms", r.SwitchoverGapMs)
 	}
-	line("longest gap that a client saw", "%.1f ms", r.ClientGapMsMax)
+	line("longest gap seen by a client", "%.1f ms", r.ClientGapMsMax)
 	if r.ProtectedP50Ms > 0 && r.SoloP50Ms > 0 {
 		line("reply time (p50)", "%.2f ms protected, %.2f ms solo", r.ProtectedP50Ms, r.SoloP50Ms)
 	}
@@ -178,15 +178,15 @@ func (r *Result) WriteText(w io.Writer) {
 	if r.DirtyBytes > 0 {
 		wire += fmt.Sprintf(" for %.1f MB of dirtied pages", float64(r.DirtyBytes)/1e6)
 	}
-	line("sent to the twin", "%s", wire)
+	line("sent to the replica", "%s", wire)
 	yes := map[bool]string{true: "yes", false: "NO"}
 	line("protected again", "%s", yes[r.ProtectedAgain])
-	line("event logs whole", "%s", yes[r.EventLogsWhole])
+	line("event logs intact", "%s", yes[r.EventLogsWhole])
 	if r.Fault != "" {
 		line("rounds", "%d of %s, seed %d", r.Rounds, r.Fault, r.Seed)
 	}
 	if r.Stuck {
-		fmt.Fprintln(w, "  STUCK: a request was still without a reply at the end")
+		fmt.Fprintln(w, "  STUCK: a request never received a reply")
 	}
 	for _, f := range r.Findings {
 		fmt.Fprintln(w, "  FOUND:", f)

@@ -112,7 +112,7 @@ func (r *run) hitDuringResync(ctx context.Context, round int, victim *node, stri
 		waiting, cancel := context.WithTimeout(ctx, protectedPatience)
 		defer cancel()
 		// A short one may be over before it is seen; then the fault hits a replica that is complete.
-		if _, err := r.monitor.await(waiting, "the lost host was being filled again", func(g *console.Guest) bool {
+		if _, err := r.monitor.await(waiting, "the failed host was resynchronizing", func(g *console.Guest) bool {
 			return (g.State == "syncing" || protected(g)) && hasProcess(g, victim.Name)
 		}); err != nil {
 			return err
@@ -149,6 +149,6 @@ func (r *run) tellStrike(s Strike) {
 		r.tell("%s: %s", text, s.Error)
 		return
 	}
-	r.tell("%s: first reply after %.1f ms, longest gap %.1f ms, goes on on %s, protected again after %.1f s",
+	r.tell("%s: first reply after %.1f ms, longest gap %.1f ms, now on %s, protected again after %.1f s",
 		text, s.TakeoverMs, s.GapMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
 }

@@ -93,9 +93,9 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 	if r.cluster, err = newCluster(l, r.options, r.tell); err != nil {
 		return nil, err
 	}
-	r.tell("two hosts, a and b, and a witness, w: namespaces of this machine, with a LAN, a cluster network and a replication network")
+	r.tell("hosts a and b and witness w run in local namespaces, with a LAN, a cluster network and a replication network")
 	if err := r.cluster.found(ctx); err != nil {
-		return nil, fmt.Errorf("found the cluster: %w", err)
+		return nil, fmt.Errorf("create the cluster: %w", err)
 	}
 	r.tell("guest %s: a Redis server at %s, 128 MiB", guestName, guestAddress)
 	if err := r.cluster.createGuest(ctx); err != nil {
@@ -112,7 +112,7 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 		return nil, err
 	}
 	g := r.monitor.now()
-	r.tell("protected, %.1f s after it was created: it runs on %s, its copy is on %s", time.Since(begin).Seconds(), g.Primary, g.Replica)
+	r.tell("protected %.1f s after creation: primary on %s, replica on %s", time.Since(begin).Seconds(), g.Primary, g.Replica)
 
 	result := &Result{Fault: r.options.Fault, Load: r.options.Load, Seed: r.options.Seed, Twice: r.options.Twice, Victim: r.options.Victim, During: r.options.During, Linearizable: history.Undecided}
 	if err := r.startClients(ctx, workers, l); err != nil {
@@ -178,9 +178,9 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 	if err := r.recorder.AwaitReplies(first, 0, clients); err != nil {
 		select {
 		case err := <-r.workloads:
-			return fmt.Errorf("the checking clients: %w", err)
+			return fmt.Errorf("the test clients: %w", err)
 		default:
-			return fmt.Errorf("the guest does not answer its clients: %w", err)
+			return fmt.Errorf("the guest is not responding to clients: %w", err)
 		}
 	}
 	if r.options.Load {
@@ -225,7 +225,7 @@ func (r *run) finish(ctx context.Context, result *Result) {
 	verify, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := r.workload.Verify(verify); err != nil {
-		result.Findings = append(result.Findings, "the final reading failed: "+err.Error())
+		result.Findings = append(result.Findings, "the final verification failed: "+err.Error())
 	} else {
 		result.Verified = true
 	}
@@ -234,7 +234,7 @@ func (r *run) finish(ctx context.Context, result *Result) {
 	for _, n := range r.cluster.nodes() {
 		if _, err := audit.Verify(n.config.EventLog()); err != nil {
 			result.EventLogsWhole = false
-			result.Findings = append(result.Findings, fmt.Sprintf("machine %s: %v", n.Name, err))
+			result.Findings = append(result.Findings, fmt.Sprintf("member %s: %v", n.Name, err))
 		}
 	}
 	result.Epochs, result.WireBytes, result.DirtyBytes = r.monitor.totals()

@@ -65,7 +65,7 @@ func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...
 		s.monitor.run(asking)
 	}()
 	if err := s.cluster.found(ctx); err != nil {
-		return nil, fmt.Errorf("found the cluster: %w", err)
+		return nil, fmt.Errorf("create the cluster: %w", err)
 	}
 	if o.NoGuest {
 		return s, nil
@@ -76,7 +76,7 @@ func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...
 	}
 	g, err := s.AwaitProtected(ctx)
 	if err == nil {
-		tell("protected: it runs on %s, its copy is on %s", g.Primary, g.Replica)
+		tell("protected: primary on %s, replica on %s", g.Primary, g.Replica)
 	}
 	return s, err
 }
@@ -115,7 +115,7 @@ func (s *Stage) Primary() *link.Status {
 func (s *Stage) Fresh(ctx context.Context) (*console.Guest, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(takeoverPatience))
 	defer cancel()
-	return s.monitor.await(ctx, "a daemon answered", func(*console.Guest) bool { return true })
+	return s.monitor.await(ctx, "a daemon responded", func(*console.Guest) bool { return true })
 }
 
 // RaftTerm is the cluster's, as the witness knows it.
@@ -143,7 +143,7 @@ func (s *Stage) Separate(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(takeoverPatience))
 	defer cancel()
-	_, err = s.monitor.await(ctx, "the guest went on alone", func(now *console.Guest) bool { return now.State == "solo" && now.Primary == g.Primary })
+	_, err = s.monitor.await(ctx, "the guest was running solo", func(now *console.Guest) bool { return now.State == "solo" && now.Primary == g.Primary })
 	return n.Name, err
 }
 
@@ -208,11 +208,11 @@ func (s *Stage) SetMode(ctx context.Context, m pact.OutputMode) error {
 		return err
 	}
 	if _, err := n.client().SetMode(ctx, guestName, console.SetModeRequest{Mode: m, Operator: "pollux"}); err != nil {
-		return fmt.Errorf("give the guest the mode %s: %w", m, err)
+		return fmt.Errorf("set the guest's mode to %s: %w", m, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedPatience))
 	defer cancel()
-	return s.Await(ctx, "the guest had the mode "+string(m), func(p *link.Status) bool {
+	return s.Await(ctx, "the guest was in mode "+string(m), func(p *link.Status) bool {
 		return (p.Lockstep != nil) == m.Runs() && (m != pact.AlwaysLockstep || InLockstep(p))
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 // story is the demo for people: a host dies, its guest doesn't.
 func (r *run) story(ctx context.Context, result *Result) error {
-	r.tell("%d checking clients, each with one TCP connection, and redis-benchmark with 50 more, use the guest", clients)
+	r.tell("load: %d test clients with one TCP connection each, and redis-benchmark with 50 more", clients)
 	begin := r.recorder.Now()
 	if err := r.watch(ctx, 5, 1); err != nil {
 		return err
@@ -24,28 +24,28 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	}
 	twin := r.cluster.other(victim)
 	r.afterTakeover = func(ctx context.Context, s *Strike) error {
-		r.tell("host %s has taken over: the first reply came %.1f ms after the power cut, on the connections that were open", s.PrimaryAfter, s.TakeoverMs)
+		r.tell("host %s has taken over: first reply %.1f ms after the power cut, on the existing connections", s.PrimaryAfter, s.TakeoverMs)
 		begin := r.recorder.Now()
 		if err := r.watch(ctx, 3, 1); err != nil {
 			return err
 		}
 		result.SoloP50Ms = milliseconds(r.recorder.Latency(begin, r.recorder.Now()).P50)
 		if r.options.Short && r.load != nil {
-			r.tell("redis-benchmark stops; the checking clients continue")
+			r.tell("redis-benchmark stops; the test clients continue")
 			if err := r.load.stop(); err != nil {
 				return err
 			}
 		}
-		r.tell("host %s comes back", victim.Name)
+		r.tell("host %s is powered on again", victim.Name)
 		return nil
 	}
-	r.tell("host %s, which runs the guest, loses its power: its cables fall silent and all its processes are gone", victim.Name)
+	r.tell("host %s, which runs the guest, loses power: its links go down and all its processes are killed", victim.Name)
 	s, err := r.strike(ctx, 1, Power, victim)
 	result.Strikes = append(result.Strikes, s)
 	if err != nil {
 		return err
 	}
-	r.tell("protected again, %.1f s after host %s came back: it holds the copy now", s.ProtectedAgainMs/1000, victim.Name)
+	r.tell("protected again %.1f s after host %s returned: it now holds the replica", s.ProtectedAgainMs/1000, victim.Name)
 	if err := r.watch(ctx, 3, 0); err != nil {
 		return err
 	}
@@ -62,15 +62,15 @@ func (r *run) story(ctx context.Context, result *Result) error {
 		return err
 	}
 	if err := r.recorder.AwaitReplies(waiting, r.recorder.Now(), clients); err != nil {
-		return fmt.Errorf("not every client gets replies after the switchover: %w", err)
+		return fmt.Errorf("some clients receive no replies after the switchover: %w", err)
 	}
 	result.SwitchoverGapMs = milliseconds(r.recorder.LongestWait(begin, r.recorder.Now()))
-	r.tell("it runs on %s, its copy is on %s; the longest gap that a client saw: %.1f ms", g.Primary, g.Replica, result.SwitchoverGapMs)
+	r.tell("primary on %s, replica on %s; longest gap seen by a client: %.1f ms", g.Primary, g.Replica, result.SwitchoverGapMs)
 	if err := r.watch(ctx, 3, 0); err != nil {
 		return err
 	}
 	result.Rounds = 1
-	r.tell("every key is read once more, and the whole history checked")
+	r.tell("reading all keys and verifying the history")
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (r *run) watch(ctx context.Context, seconds, short int) error {
 			text += " | " + g.State
 		}
 		if n := e - epochs; n > 0 && e > epochs {
-			text += fmt.Sprintf(", %d epochs/s of %.0f pages, %.1f MB/s to the twin", n, float64(d-dirty)/4096/float64(n), float64(w-wire)/1e6)
+			text += fmt.Sprintf(", %d epochs/s of %.0f pages, %.1f MB/s to the replica", n, float64(d-dirty)/4096/float64(n), float64(w-wire)/1e6)
 		}
 		r.tell("%s", text)
 		epochs, wire, dirty, last = e, w, d, now

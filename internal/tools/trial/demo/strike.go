@@ -32,7 +32,7 @@ func (r *run) strike(ctx context.Context, round int, fault Fault, victim *node) 
 func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) error {
 	before := r.monitor.now()
 	if before == nil {
-		return errors.New("no daemon has told of the guest yet")
+		return errors.New("no daemon has reported the guest yet")
 	}
 	s.State, s.PrimaryBefore, s.TermBefore = before.State, before.Primary, uint64(before.Term)
 	s.HitPrimary = before.Primary == victim.Name
@@ -64,13 +64,13 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	defer cancel()
 	damaged := fault == Memory && s.HitPrimary
 	if damaged { // the order has been taken; until the guest meets the damage, replies go on
-		if _, err := r.monitor.await(waiting, "the guest was surrendered", func(g *console.Guest) bool { return g.Primary != victim.Name }); err != nil {
+		if _, err := r.monitor.await(waiting, "the guest was handed over", func(g *console.Guest) bool { return g.Primary != victim.Name }); err != nil {
 			return err
 		}
 		done = r.recorder.Now()
 	}
 	if err := r.recorder.AwaitReplies(waiting, done, 1); err != nil {
-		return fmt.Errorf("no client has got a reply for %v after the fault (%w)", takeoverPatience, context.Cause(waiting))
+		return fmt.Errorf("no client received a reply for %v after the fault (%w)", takeoverPatience, context.Cause(waiting))
 	}
 	replied := r.recorder.Now()
 	silence := r.recorder.LongestSilence(begin, replied)
@@ -95,7 +95,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 		return err
 	}
 	if (fault == Daemon || victim.role == "witness") && (after.Term != before.Term || after.Primary != before.Primary) {
-		return fmt.Errorf("the guest noticed: term %d became %d, primary %s became %s", before.Term, after.Term, before.Primary, after.Primary)
+		return fmt.Errorf("the guest was affected: term %d became %d, primary %s became %s", before.Term, after.Term, before.Primary, after.Primary)
 	}
 	s.SeenMs = milliseconds(r.recorder.Now() - begin)
 	s.PrimaryAfter, s.TermAfter = after.Primary, uint64(after.Term)
@@ -141,7 +141,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	}
 	// The first reply doesn't say that all clients go on.
 	if err := r.recorder.AwaitReplies(again, r.recorder.Now(), clients); err != nil {
-		return fmt.Errorf("not every client gets replies again: %w", err)
+		return fmt.Errorf("some clients still receive no replies: %w", err)
 	}
 	return r.loadFailure()
 }
@@ -158,7 +158,7 @@ func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut,
 			}
 		}
 		if pid == 0 {
-			return "", fmt.Errorf("host %s has no process of the guest to be killed", victim.Name)
+			return "", fmt.Errorf("host %s has no guest process to kill", victim.Name)
 		}
 		return "", victim.Kill(ctx, pid)
 	case Power:

@@ -15,7 +15,7 @@ func (s *Stage) TellAll(ctx context.Context, patience time.Duration, tell func(f
 	for _, name := range []string{"a", "b", "w"} {
 		n := s.Node(name)
 		if !n.On() {
-			tell("machine %s is off", name)
+			tell("member %s is off", name)
 			continue
 		}
 		for _, command := range [][]string{{"status"}, {"guest", "status", guestName}} {
@@ -23,10 +23,10 @@ func (s *Stage) TellAll(ctx context.Context, patience time.Duration, tell func(f
 			out, err := n.Command(asking, "", command...)
 			cancel()
 			if err != nil {
-				tell("machine %s does not say its status: %v", name, err)
+				tell("member %s did not report its status: %v", name, err)
 				break
 			}
-			tell("machine %s says:\n%s", name, out)
+			tell("member %s reports:\n%s", name, out)
 		}
 	}
 	for _, name := range []string{"a", "b", "w"} {
@@ -35,7 +35,7 @@ func (s *Stage) TellAll(ctx context.Context, patience time.Duration, tell func(f
 		slices.SortFunc(logs, func(x, y string) int { return changed(x).Compare(changed(y)) })
 		logs = logs[max(0, len(logs)-2):]
 		for _, log := range append(logs, filepath.Join(n.Dir, "daemon.log")) {
-			tell("the end of %s:\n%s", log, end(log, 25))
+			tell("last lines of %s:\n%s", log, end(log, 25))
 		}
 	}
 }

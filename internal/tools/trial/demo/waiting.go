@@ -40,7 +40,7 @@ func (s *Stage) Waiting(what func() string) (over func()) { return waiting(s.clu
 func (m *monitor) state() string {
 	g := m.now()
 	if g == nil {
-		return "nobody answers"
+		return "no member is responding"
 	}
 	return fmt.Sprintf("%s, primary %s, replica %s, term %d: %s", g.State, g.Primary, g.Replica, g.Term, g.Detail)
 }

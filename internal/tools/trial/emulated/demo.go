@@ -54,7 +54,7 @@ func (d Demo) Run(ctx context.Context) (err error) {
 	host := Host{Kernel: d.Parts.Kernel, Modules: d.Parts.Modules, Init: testbed.Program, Files: d.Parts.Files, Dirs: []string{parent},
 		Setup: control.Setup{Name: spec.Name, Port: d.Parts.QEMU.Port()}}
 	if err := host.Write(spec.Initrd); err != nil {
-		return fmt.Errorf("make the emulated host's files: %w", err)
+		return fmt.Errorf("create the emulated host's files: %w", err)
 	}
 	m, err := emulator.PowerOn(ctx, spec, tell)
 	if err != nil {
@@ -93,14 +93,14 @@ func (d Demo) Run(ctx context.Context) (err error) {
 func bring(ctx context.Context, m *emulator.Machine, pattern string) error {
 	list, err := m.Exec(ctx, nil, control.List, pattern)
 	if err != nil {
-		return fmt.Errorf("look for what the demo has kept: %w", err)
+		return fmt.Errorf("find the demo's saved files: %w", err)
 	}
 	for _, file := range strings.FieldsFunc(list, func(r rune) bool { return r == 0 }) {
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 			return err
 		}
 		if err := m.Get(ctx, file, file); err != nil {
-			return fmt.Errorf("copy what the demo has kept: %w", err)
+			return fmt.Errorf("copy the demo's saved files: %w", err)
 		}
 	}
 	return nil
@@ -113,5 +113,5 @@ func lastWords(console string) string {
 	if err != nil || len(b) == 0 {
 		return ""
 	}
-	return "\nits console ends with:\n" + string(b[max(0, len(b)-most):])
+	return "\nlast console output:\n" + string(b[max(0, len(b)-most):])
 }

@@ -48,7 +48,7 @@ func Find(ctx context.Context, programs map[string]string) (*Parts, error) {
 			return nil, err
 		}
 		if version < emulator.LeastQEMU {
-			lacks = append(lacks, missing{fmt.Sprintf("QEMU %d or later (version %d, which is installed, computes wrong)", emulator.LeastQEMU, version), packageQEMU})
+			lacks = append(lacks, missing{fmt.Sprintf("QEMU %d or later (the installed version %d has an emulation bug)", emulator.LeastQEMU, version), packageQEMU})
 		}
 	}
 	p.Modules = append(p.QEMU.Drivers(emulator.Spec{}), modules...)
@@ -56,7 +56,7 @@ func Find(ctx context.Context, programs map[string]string) (*Parts, error) {
 	if kernel == nil {
 		lacks = append(lacks, missing{"a Linux kernel in /boot", pkg})
 	} else if unix.Access(kernel.Image, unix.R_OK) != nil {
-		return nil, fmt.Errorf("an emulated host needs this machine's kernel, and only root may read %s: run the demo as root", kernel.Image)
+		return nil, fmt.Errorf("an emulated host needs the local kernel, and only root can read %s: run the demo as root", kernel.Image)
 	}
 	p.Kernel = kernel
 	for _, name := range sorted(programs) {

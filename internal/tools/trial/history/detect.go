@@ -131,7 +131,7 @@ func (r *Report) register(key string, history []*Operation) {
 		w, ok := writes[g.Text]
 		if !ok {
 			r.CorruptReads++
-			r.find("a value that nobody wrote: %s", g)
+			r.find("a value that was never written: %s", g)
 			continue
 		}
 		if w.Call > g.Return {
@@ -255,7 +255,7 @@ func (r *Report) counter(key string, history []*Operation) {
 		}
 		if most := sort.Search(len(incrs), func(i int) bool { return incrs[i].Call > x.o.Return }); x.n > int64(most) {
 			r.Duplicated++
-			r.find("more than the %d increments that had been asked for: %s", most, x.o)
+			r.find("more than the %d requested increments: %s", most, x.o)
 		}
 		if final.o == nil || x.o.Call > final.o.Call {
 			final = x
@@ -304,10 +304,10 @@ func (r *Report) text(key string, history []*Operation) {
 			switch o, ok := pieces[p]; {
 			case !ok || o.Call > g.Return:
 				r.CorruptReads++
-				r.find("a piece %q that nobody appended: %s", p, g)
+				r.find("a fragment %q that was never appended: %s", p, g)
 			case shown[p]:
 				r.Duplicated++
-				r.find("the piece %q twice: %s", p, g)
+				r.find("duplicate fragment %q: %s", p, g)
 			}
 			shown[p] = true
 		}

@@ -123,7 +123,7 @@ func readReply(r *bufio.Reader, depth int) (Reply, error) {
 			return Reply{}, fmt.Errorf("read a bulk string: %w", err)
 		}
 		if string(b[n:]) != "\r\n" {
-			return Reply{}, fmt.Errorf("%w: bulk string without its end", ErrProtocol)
+			return Reply{}, fmt.Errorf("%w: unterminated bulk string", ErrProtocol)
 		}
 		return Reply{Type: t, Text: string(b[:n])}, nil
 	case Array:

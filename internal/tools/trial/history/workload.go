@@ -76,7 +76,7 @@ func (w *Workload) Run(ctx context.Context, limit int64) error {
 			for _, c := range opened[:i] {
 				c.Close()
 			}
-			return fmt.Errorf("connect checking client %d: %w", i, err)
+			return fmt.Errorf("connect test client %d: %w", i, err)
 		}
 		opened[i] = c
 	}
@@ -150,7 +150,7 @@ func (w *Workload) do(ctx context.Context, conn *Conn, o *Operation) bool {
 	}
 	if !o.take(reply) {
 		w.errors.Add(1)
-		w.note("%s %s was answered with %s", o.Kind, o.Key, o.Failure)
+		w.note("%s %s returned %s", o.Kind, o.Key, o.Failure)
 	}
 	w.Recorder.Add(*o)
 	return true

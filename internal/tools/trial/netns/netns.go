@@ -72,7 +72,7 @@ func (n *Namespace) live(ready chan<- error) {
 func Prepare() error {
 	for _, f := range []string{"ipv6/conf/all/disable_ipv6", "ipv6/conf/default/disable_ipv6"} {
 		if err := os.WriteFile("/proc/sys/net/"+f, []byte("1"), 0); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("switch IPv6 off: %w", err)
+			return fmt.Errorf("disable IPv6: %w", err)
 		}
 	}
 	// Where bridges pass their frames to the packet filter, a host's rules could drop them. Most kernels
@@ -149,7 +149,7 @@ func AddBridge(name string) error {
 	off := false
 	b := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}, MulticastSnooping: &off}
 	if err := netlink.LinkAdd(b); err != nil {
-		return fmt.Errorf("make bridge %s: %w", name, err)
+		return fmt.Errorf("create bridge %s: %w", name, err)
 	}
 	if err := netlink.LinkSetUp(b); err != nil {
 		return fmt.Errorf("bridge %s up: %w", name, err)

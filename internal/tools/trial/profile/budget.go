@@ -15,7 +15,7 @@ type Party string
 // The parties.
 const (
 	Primary Party = "the guest's process"
-	Replica Party = "its copy's process"
+	Replica Party = "the replica's process"
 	Client  Party = "client"
 	Daemons Party = "daemons"
 	Other   Party = "everything else"

@@ -31,7 +31,7 @@ var (
 		{"sending: TCP", []string{"lockstep.(*twin).sendSome&ksys_write"}},
 		{"sending: received frames", []string{"lockstep.(*twin).sendSome&checkpoint.(*Writer).Write", "lockstep.(*twin).sendSome;checkpoint.(*Writer).Add", "lockstep.(*Engine).received"}},
 		{"sending: pages", []string{"checkpoint.(*Encoder).dirty", "checkpoint.(*Encoder).patches"}},
-		{"first copy: reading memory", []string{"lockstep/fill."}},
+		{"initial sync: reading memory", []string{"lockstep/fill."}},
 		{"sending: state, frames, digest", []string{"lockstep.(*twin).sendSome"}},
 		{"frames in and out", []string{"vmm.(*Machine).Emit", "vmm.(*ioLoop)", "vmm/virtio"}},
 		{"acknowledgements, release", []string{"lockstep.(*twin).receive"}},

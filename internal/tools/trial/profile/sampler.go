@@ -52,9 +52,9 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 			go s.run()
 			return s, nil // that was the last one
 		case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
-			return nil, fmt.Errorf("take samples of all processors: %w (run it as root, outside of containers)", err)
+			return nil, fmt.Errorf("sample all CPUs: %w (run it as root, outside of containers)", err)
 		case err != nil:
-			return nil, fmt.Errorf("take samples of processor %d: %w", cpu, err)
+			return nil, fmt.Errorf("sample CPU %d: %w", cpu, err)
 		}
 		r, err := newRing(fd)
 		if err != nil {
@@ -63,7 +63,7 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 		}
 		s.rings = append(s.rings, r)
 		if err := unix.IoctlSetInt(fd, unix.PERF_EVENT_IOC_ENABLE, 0); err != nil {
-			return nil, fmt.Errorf("begin to take samples: %w", err)
+			return nil, fmt.Errorf("start sampling: %w", err)
 		}
 	}
 }

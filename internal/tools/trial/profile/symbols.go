@@ -37,7 +37,7 @@ func newSymbols(program string) (*symbols, error) {
 	}
 	table, err := programSymbols(program)
 	if err != nil {
-		return nil, fmt.Errorf("read the functions of %s: %w", program, err)
+		return nil, fmt.Errorf("read the symbols of %s: %w", program, err)
 	}
 	return &symbols{kernel: kernel, program: table}, nil
 }
@@ -51,7 +51,7 @@ func programSymbols(path string) (*gosym.Table, error) {
 	defer f.Close()
 	lines, text := f.Section(".gopclntab"), f.Section(".text")
 	if lines == nil || text == nil {
-		return nil, errors.New("it is no Go program")
+		return nil, errors.New("not a Go program")
 	}
 	table, err := lines.Data()
 	if err != nil {
@@ -64,7 +64,7 @@ func programSymbols(path string) (*gosym.Table, error) {
 var kernelSymbols = sync.OnceValues(func() ([]symbol, error) {
 	f, err := os.Open(allSymbols)
 	if err != nil {
-		return nil, fmt.Errorf("read the kernel's functions: %w", err)
+		return nil, fmt.Errorf("read the kernel symbols: %w", err)
 	}
 	defer f.Close()
 	return parseSymbols(f)

@@ -40,11 +40,11 @@ func NewDir(parent string) (*Dir, error) {
 	removeAbandoned(parent)
 	path, err := os.MkdirTemp(parent, dirPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("make a directory for the demo: %w", err)
+		return nil, fmt.Errorf("create the demo directory: %w", err)
 	}
 	if len(path) > maxDirBytes {
 		os.Remove(path)
-		return nil, fmt.Errorf("%s is too long: the sockets in it would have paths beyond 107 bytes; choose another directory", path)
+		return nil, fmt.Errorf("%s is too long: socket paths would exceed 107 bytes; choose another directory", path)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err == nil {

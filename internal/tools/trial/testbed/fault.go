@@ -123,10 +123,10 @@ func (m *Machine) Kill(ctx context.Context, own int) error {
 			return nil
 		}
 		if err != nil && err != unix.EINTR {
-			return fmt.Errorf("wait for the end of process %d: %w", own, err)
+			return fmt.Errorf("wait for process %d to exit: %w", own, err)
 		}
 	}
-	return fmt.Errorf("process %d of machine %s does not die: %w", own, m.Name, ctx.Err())
+	return fmt.Errorf("process %d of machine %s did not exit: %w", own, m.Name, ctx.Err())
 }
 
 // Freeze stops every process of the machine where it stands and returns when none runs any more.
@@ -151,7 +151,7 @@ func (m *Machine) Freeze(ctx context.Context) error {
 			return nil
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return fmt.Errorf("freeze machine %s: %d processes go on", m.Name, running)
+			return fmt.Errorf("freeze machine %s: %d processes are still running", m.Name, running)
 		}
 		time.Sleep(200 * time.Microsecond)
 	}

@@ -42,7 +42,7 @@ func (m *Machine) Impair(network Network, way Way, i Impairment) error {
 func impair(name string, i Impairment) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
-		return fmt.Errorf("cable %s: %w", name, err)
+		return fmt.Errorf("link %s: %w", name, err)
 	}
 	attrs := netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT}
 	q := netlink.NewNetem(attrs, netlink.NetemQdiscAttrs{
@@ -51,15 +51,15 @@ func impair(name string, i Impairment) error {
 	})
 	if i == (Impairment{}) {
 		if err := netlink.QdiscDel(q); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
-			return fmt.Errorf("make cable %s good again: %w", name, err)
+			return fmt.Errorf("restore link %s: %w", name, err)
 		}
 		return nil
 	}
 	err = netlink.QdiscReplace(q)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("make cable %s bad: %w", name, ErrNoImpairment)
+		return fmt.Errorf("impair link %s: %w", name, ErrNoImpairment)
 	} else if err != nil {
-		return fmt.Errorf("make cable %s bad: %w", name, err)
+		return fmt.Errorf("impair link %s: %w", name, err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (m *Machine) Narrow(network Network, mtu int) error {
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("have machine %s cut up its packets itself: %w", o.Name, err)
+			return fmt.Errorf("disable segmentation offload on machine %s: %w", o.Name, err)
 		}
 	}
 	return m.eachPort([]Network{network}, func(p port) error {
@@ -91,7 +91,7 @@ func (m *Machine) Narrow(network Network, mtu int) error {
 			err = netlink.LinkSetMTU(link, mtu)
 		}
 		if err != nil {
-			return fmt.Errorf("MTU of cable %s: %w", p.name, err)
+			return fmt.Errorf("MTU of link %s: %w", p.name, err)
 		}
 		return nil
 	})
@@ -103,7 +103,7 @@ func (m *Machine) Port(network Network) (int, error) {
 	err := m.eachPort([]Network{network}, func(p port) error {
 		link, err := netlink.LinkByName(p.name)
 		if err != nil {
-			return fmt.Errorf("cable %s: %w", p.name, err)
+			return fmt.Errorf("link %s: %w", p.name, err)
 		}
 		index = link.Attrs().Index
 		return nil

@@ -34,7 +34,7 @@ type keeperWord struct {
 // Keep is a keeper's life.
 func Keep(in io.Reader, out io.Writer) error {
 	if os.Getpid() != 1 {
-		return errors.New("a machine's keeper is started by the lab, as the first process of its namespaces")
+		return errors.New("the keeper must be started by the lab, as the first process of its namespaces")
 	}
 	if err := settle(); err != nil {
 		return err
@@ -72,7 +72,7 @@ func Keep(in io.Reader, out io.Writer) error {
 			if errors.Is(err, io.EOF) {
 				return nil // and the kernel kills the rest of the machine
 			}
-			return fmt.Errorf("read an order: %w", err)
+			return fmt.Errorf("read a request: %w", err)
 		}
 		mu.Lock() // so that no child is buried before it is known
 		pid, err := spawn(o)

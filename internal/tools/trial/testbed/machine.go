@@ -156,13 +156,13 @@ func (k *keeperHandle) listen(out io.Reader) {
 func (m *Machine) Run(log string, argv ...string) (*Task, error) {
 	k := m.running()
 	if k == nil {
-		return nil, fmt.Errorf("machine %s is off", m.Name)
+		return nil, fmt.Errorf("member %s is off", m.Name)
 	}
 	t := &Task{started: make(chan error, 1), over: make(chan struct{})}
 	k.mu.Lock()
 	if k.tasks == nil {
 		k.mu.Unlock()
-		return nil, fmt.Errorf("machine %s is off", m.Name)
+		return nil, fmt.Errorf("member %s is off", m.Name)
 	}
 	k.next++
 	id := k.next

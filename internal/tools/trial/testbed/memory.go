@@ -34,7 +34,7 @@ func parseMemory(smaps []byte) (Memory, error) {
 		case len(f) == 3 && f[0] == "Rss:":
 			n, err := strconv.ParseUint(f[1], 10, 54)
 			if err != nil || !known || f[2] != "kB" {
-				return nil, fmt.Errorf("a process's memory: %q after the mapping %q is not understood", lines.Text(), name)
+				return nil, fmt.Errorf("process memory: cannot parse %q after the mapping %q", lines.Text(), name)
 			}
 			m[name] += n << 10
 		}

@@ -59,7 +59,7 @@ func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (p
 	p := port{network: network, name: machine.Name + "-" + string(network), inside: string(network) + "0"}
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.name}, PeerName: p.inside, PeerNamespace: netlink.NsFd(machine.FD)}
 	if err := netlink.LinkAdd(veth); err != nil {
-		return p, fmt.Errorf("lay cable %s: %w", p.name, err)
+		return p, fmt.Errorf("create link %s: %w", p.name, err)
 	}
 	if err := p.connect(); err != nil {
 		return p, err
@@ -84,7 +84,7 @@ func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (p
 				return fmt.Errorf("br0 in %s: %w", machine.Name, err)
 			}
 			if err := netlink.LinkSetMaster(link, addressed); err != nil {
-				return fmt.Errorf("put %s onto br0 in %s: %w", p.inside, machine.Name, err)
+				return fmt.Errorf("attach %s to br0 in %s: %w", p.inside, machine.Name, err)
 			}
 		}
 		if err := netlink.AddrAdd(addressed, network.address(last)); err != nil {
@@ -98,14 +98,14 @@ func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (p
 func (p port) connect() error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {
-		return fmt.Errorf("cable %s: %w", p.name, err)
+		return fmt.Errorf("link %s: %w", p.name, err)
 	}
 	bridge, err := netlink.LinkByName(string(p.network))
 	if err != nil {
 		return fmt.Errorf("switch %s: %w", p.network, err)
 	}
 	if err := netlink.LinkSetMaster(link, bridge); err != nil {
-		return fmt.Errorf("connect cable %s: %w", p.name, err)
+		return fmt.Errorf("connect link %s: %w", p.name, err)
 	}
 	return nil
 }
@@ -115,10 +115,10 @@ func (p port) connect() error {
 func (p port) disconnect() error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {
-		return fmt.Errorf("cable %s: %w", p.name, err)
+		return fmt.Errorf("link %s: %w", p.name, err)
 	}
 	if err := netlink.LinkSetNoMaster(link); err != nil {
-		return fmt.Errorf("disconnect cable %s: %w", p.name, err)
+		return fmt.Errorf("disconnect link %s: %w", p.name, err)
 	}
 	return nil
 }
@@ -128,14 +128,14 @@ func (p port) disconnect() error {
 func (p port) setUp(up bool) error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {
-		return fmt.Errorf("cable %s: %w", p.name, err)
+		return fmt.Errorf("link %s: %w", p.name, err)
 	}
 	set := netlink.LinkSetDown
 	if up {
 		set = netlink.LinkSetUp
 	}
 	if err := set(link); err != nil {
-		return fmt.Errorf("cable %s: %w", p.name, err)
+		return fmt.Errorf("link %s: %w", p.name, err)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func IsolateArgs(ctx context.Context, args []string, out io.Writer) (int, error)
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}}
 	}
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("start a session in namespaces of its own: %w%s", err, namespaceHint(err))
+		return 0, fmt.Errorf("start a session in new namespaces: %w%s", err, namespaceHint(err))
 	}
 	// On Ctrl-C the terminal tells the child as well; a second word does no harm.
 	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) })
@@ -61,7 +61,7 @@ func IsolateArgs(ctx context.Context, args []string, out io.Writer) (int, error)
 	if code := cmd.ProcessState.ExitCode(); code >= 0 {
 		return code, nil
 	}
-	return 0, fmt.Errorf("the session was ended: %s", cmd.ProcessState)
+	return 0, fmt.Errorf("the session was terminated: %s", cmd.ProcessState)
 }
 
 func namespaceHint(err error) string {
@@ -69,7 +69,7 @@ func namespaceHint(err error) string {
 		return ""
 	}
 	if os.Geteuid() == 0 {
-		return " (this environment does not let root make namespaces; in a container, give it the capability SYS_ADMIN)"
+		return " (root cannot create namespaces here; in a container, add the capability SYS_ADMIN)"
 	}
 	return " (user namespaces are not allowed here: run it as root, or as root set sysctl kernel.unprivileged_userns_clone=1 and user.max_user_namespaces above 0, and kernel.apparmor_restrict_unprivileged_userns=0 where that exists)"
 }

@@ -17,11 +17,11 @@ func (m *Machine) Traffic(n Network) (sent, received uint64, err error) {
 	err = m.lab.switches(func() error {
 		link, err := netlink.LinkByName(m.ports[i].name)
 		if err != nil {
-			return fmt.Errorf("cable %s: %w", m.ports[i].name, err)
+			return fmt.Errorf("link %s: %w", m.ports[i].name, err)
 		}
 		s := link.Attrs().Statistics
 		if s == nil {
-			return fmt.Errorf("cable %s counts nothing", m.ports[i].name)
+			return fmt.Errorf("link %s has no statistics", m.ports[i].name)
 		}
 		sent, received = s.RxBytes, s.TxBytes // the counters are the switch's end's
 		return nil

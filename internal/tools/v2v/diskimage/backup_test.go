@@ -36,7 +36,7 @@ func TestRestoreABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	i, err := Look(t.Context(), last, "")
-	if err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(disk)) || !strings.Contains(strings.Join(i.Notes, " "), "in 3 images") {
+	if err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(disk)) || !strings.Contains(strings.Join(i.Notes, " "), "chain of 3 images") {
 		t.Errorf("%+v, %v", i, err)
 	}
 	if _, err := Import(t.Context(), last, to, Options{Replace: true, piece: 1 << 20}); err != nil {
@@ -63,7 +63,7 @@ func TestRestoreABackup(t *testing.T) {
 	if err := os.Remove(first); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Import(t.Context(), last, to, Options{Replace: true}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "not beside it") {
+	if _, err := Import(t.Context(), last, to, Options{Replace: true}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "which is missing") {
 		t.Errorf("an image is missing: %v", err)
 	}
 }

@@ -60,7 +60,7 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 	need := int64(0)
 	free, _, err := room(dir)
 	if err != nil {
-		return fmt.Errorf("look for room in %s: %w", dir, err)
+		return fmt.Errorf("check free space in %s: %w", dir, err)
 	}
 	for _, one := range all {
 		s, err := openDisk(one.Image, one.Options)
@@ -91,10 +91,10 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 }
 
 // ErrNoRoom says that an import would not fit. Nothing has been written then.
-var ErrNoRoom = errors.New("there is not enough room")
+var ErrNoRoom = errors.New("not enough disk space")
 
 func noRoom(need, free int64, where string) error {
-	return fmt.Errorf("%w: there are %s of data, and the file system of %s has room for %s", ErrNoRoom, plain.Size(uint64(need)), where, plain.Size(uint64(free)))
+	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free", ErrNoRoom, plain.Size(uint64(need)), where, plain.Size(uint64(free)))
 }
 
 // Prepared is a disk that is read and has not got its name yet. Whoever imports several disks, of which
@@ -134,7 +134,7 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 func (p *Prepared) read(ctx context.Context, o Options) error {
 	if p.to.isDevice() {
 		if st, err := p.to.disk.Stat(); err != nil || p.from.is(st) {
-			return errors.Join(err, errors.New("the image lies on the device that it is to be written to"))
+			return errors.Join(err, errors.New("the image is stored on the target device"))
 		}
 	}
 	if p.to.note.Done == 0 {
@@ -169,7 +169,7 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 func (p *Prepared) enter(image string, format Format) error {
 	inside, err := openSource(image, format)
 	if err != nil {
-		return fmt.Errorf("what is packed in it: %w", err)
+		return fmt.Errorf("decompressed content: %w", err)
 	}
 	p.from.Close()
 	p.from = inside
@@ -193,9 +193,9 @@ func (p *Prepared) Change(write func(io.WriterAt) error) error {
 func (p *Prepared) Abandon(why error) error {
 	switch {
 	case p.to.isDevice():
-		return fmt.Errorf("%w. %s has the disk as it is in the image", why, p.path)
+		return fmt.Errorf("%w. %s contains the unmodified disk", why, p.path)
 	case p.Stays():
-		return fmt.Errorf("%w. The disk stays in %s for another attempt with this image", why, p.to.dir)
+		return fmt.Errorf("%w. The disk is kept in %s so that you can retry with this image", why, p.to.dir)
 	}
 	return why
 }

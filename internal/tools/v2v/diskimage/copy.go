@@ -110,10 +110,10 @@ func (j *job) survey(ctx context.Context) error {
 		return err
 	} else if err := eachMapped(ctx, j.from.node(), func(m mapped) error {
 		if m.Start < 0 || m.Length <= 0 || m.Start > MaxBytes || m.Length > MaxBytes {
-			return damaged("a stretch of %d bytes at %d", m.Length, m.Start)
+			return damaged("an extent of %d bytes at offset %d", m.Length, m.Start)
 		}
 		if m.Offset != nil && len(j.from.extents) == 0 && *m.Offset+m.Length > j.from.n {
-			return damaged("it has %d bytes, and data at %d", j.from.n, *m.Offset)
+			return damaged("its size is %d bytes, but it has data at offset %d", j.from.n, *m.Offset)
 		}
 		if !m.Zero {
 			add(m.Start, m.Length)
@@ -312,7 +312,7 @@ func eachData(b []byte, fn func(from, end int) error) error {
 // unpacking prepares a target for what comes out of a packed image.
 func (t *target) unpacking() error {
 	if t.isDevice() {
-		return errors.New("it is packed, and unpacked only into a file: import it into one, and that into the device")
+		return errors.New("a compressed image cannot be imported directly to a device: import it to a file first, then import that file")
 	}
 	return t.anew()
 }

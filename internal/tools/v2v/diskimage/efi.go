@@ -28,12 +28,12 @@ const tableBytes = 1 << 20
 func FindBoot(ctx context.Context, path string, o Options) (Boot, error) {
 	s, err := openDisk(path, o)
 	if err != nil {
-		return "", fmt.Errorf("look at %s: %w", path, err)
+		return "", fmt.Errorf("inspect %s: %w", path, err)
 	}
 	defer s.Close()
 	head, err := s.beginning(ctx)
 	if err != nil {
-		return "", fmt.Errorf("look for the partitions of %s: %w", path, err)
+		return "", fmt.Errorf("read the partitions of %s: %w", path, err)
 	}
 	return findBoot(head), nil
 }
@@ -55,7 +55,7 @@ func (s *source) beginning(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 		if c, err := recognize(bytes.NewReader(head), int64(len(head))); err != nil || c.format != Raw {
-			return nil, fmt.Errorf("%w, and is no raw disk", ErrPacked)
+			return nil, fmt.Errorf("%w, and is not a raw disk", ErrPacked)
 		}
 		return head, nil
 	case !s.direct:

@@ -19,7 +19,7 @@ import (
 // Export writes a raw disk as an image of another format.
 func Export(ctx context.Context, source, target string, o Options) error {
 	if !o.Format.writable() {
-		return fmt.Errorf("an export is written as one of %s", strings.Join(Formats(), ", "))
+		return fmt.Errorf("the export format must be one of %s", strings.Join(Formats(), ", "))
 	}
 	f, err := OpenLocked(source, os.O_RDONLY)
 	if err != nil {
@@ -75,7 +75,7 @@ func replace(path string, overwrite bool, make func(temporary string) error) (er
 		return err
 	}
 	if isDevice {
-		return fmt.Errorf("%s is a block device, and this writes a file: give another name", path)
+		return fmt.Errorf("%s is a block device: specify a file name", path)
 	}
 	// A guest that runs from the file holds its lock.
 	if f, err := OpenLocked(real, os.O_RDONLY); err == nil {
@@ -85,11 +85,11 @@ func replace(path string, overwrite bool, make func(temporary string) error) (er
 	}
 	// A guest's directory is made by its first start, or by the image that comes before.
 	if err := os.MkdirAll(filepath.Dir(real), 0o700); err != nil {
-		return fmt.Errorf("make the directory of %s: %w", real, err)
+		return fmt.Errorf("create the directory for %s: %w", real, err)
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(real), ".pollux-image-*")
 	if err != nil {
-		return fmt.Errorf("make room for %s: %w", real, err)
+		return fmt.Errorf("create a work directory for %s: %w", real, err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	temporary := filepath.Join(dir, "image")
@@ -131,7 +131,7 @@ func OpenLocked(path string, flags int) (*os.File, error) {
 	if err != nil {
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%s is in use by a guest or another program, which holds its lock: stop that first", path)
+			return nil, fmt.Errorf("%s is in use (locked) by a guest or another program: stop it first", path)
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}

@@ -51,7 +51,7 @@ func ParseFormat(s string) (Format, error) {
 	if _, ok := drivers[f]; ok || f == "" || f == OVA {
 		return f, nil
 	}
-	return "", fmt.Errorf("%q is no image format; known are %s", s, strings.Join(Readable(), ", "))
+	return "", fmt.Errorf("unknown image format %q; supported formats: %s", s, strings.Join(Readable(), ", "))
 }
 
 func (f Format) writable() bool { return slices.Contains(writable, f) }

@@ -171,14 +171,14 @@ func TestAVMDKOfSeveralFiles(t *testing.T) {
 			t.Fatalf("%v %v", parts, err)
 		}
 		if form == "twoGbMaxExtentSparse" {
-			if _, err := Import(t.Context(), parts[0], back, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "several files") {
+			if _, err := Import(t.Context(), parts[0], back, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "split disk") {
 				t.Errorf("one part of several: %v", err)
 			}
 		}
 		if err := os.Remove(parts[0]); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Import(t.Context(), image, back, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "copy that file") {
+		if _, err := Import(t.Context(), image, back, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "copy it to the same directory") {
 			t.Errorf("%s without its data: %v", form, err)
 		}
 		// Somebody may lead the name elsewhere.
@@ -311,7 +311,7 @@ func TestAQcow2LeadsInNoCircles(t *testing.T) {
 func TestWhatQEMUSaysIsTranslated(t *testing.T) {
 	exit := errors.New("exit status 1")
 	for text, want := range map[string]string{
-		"qemu-img: Could not open 'json:{\"driver\": \"vhdx\"}': VHDX image file 'a' opened read-only, but contains a log that needs to be replayed. To replay the log, run:\nqemu-img check": "Start the machine and shut it down",
+		"qemu-img: Could not open 'json:{\"driver\": \"vhdx\"}': VHDX image file 'a' opened read-only, but contains a log that needs to be replayed. To replay the log, run:\nqemu-img check": "Start the VM and shut it down",
 		"qemu-img: error while writing at byte 512: No space left on device": unix.ENOSPC.Error(),
 		"qemu-img: Could not open 'json:{}': File truncated, expecting more": ErrDamaged.Error(),
 		"qemu-img: Could not open 'json:{}': odd \x1b[2J":                    `exit status 1: odd \x1b[2J`,
@@ -342,10 +342,10 @@ func TestOddDisksAreTaken(t *testing.T) {
 		note string
 	}{
 		"GPT":                    {gpt(512, 1<<11-1, 1<<20), ""},
-		"GPT, cut off":           {gpt(512, 1<<12-1, 1<<20), "cut off"},
+		"GPT, cut off":           {gpt(512, 1<<12-1, 1<<20), "truncated"},
 		"GPT, sectors of 4096":   {gpt(4096, 1<<8-1, 1<<20), "4,096"},
 		"MBR":                    {mbr(64, 1<<11-64), ""},
-		"MBR, cut off":           {mbr(64, 1<<12), "cut off"},
+		"MBR, cut off":           {mbr(64, 1<<12), "truncated"},
 		"no partitions":          {bytes.Repeat([]byte("data"), 4096), ""},
 		"encrypted by its guest": {append([]byte("LUKS\xba\xbe\x00\x02"), make([]byte, 8184)...), ""},
 		"half a sector":          {bytes.Repeat([]byte("x"), 700), ""},

@@ -10,7 +10,7 @@ const maxName = 1023
 
 func nameAt(r io.ReaderAt, offset int64, n uint32) (string, error) {
 	if n > maxName {
-		return "", damaged("it names a file with %d letters", n)
+		return "", damaged("it refers to a file name of %d characters", n)
 	}
 	b, err := header(r, offset, int(n))
 	return string(b), err
@@ -55,7 +55,7 @@ func qcow2(r io.ReaderAt, h []byte, size int64) (c content, err error) {
 			return c, nil
 		}
 		if features&qcow2Corrupt != 0 {
-			return c, damaged("whoever used it last has marked it so; `qemu-img check -r all` repairs a copy of it")
+			return c, damaged("it is marked as corrupt; repair a copy with `qemu-img check -r all`")
 		}
 	}
 	q, err := qcow2Tables(h)
@@ -112,7 +112,7 @@ func eachEntry(r io.ReaderAt, at, entries int64, step int, fn func(uint64) error
 func tablesWithin(r io.ReaderAt, size, table, entries, at int64, offset uint64) error {
 	return eachEntry(r, at, entries, 8, func(e uint64) error {
 		if where := int64(e & offset); where < 0 || where > size-table {
-			return damaged("it has %d bytes, and a table at %d", size, where)
+			return damaged("its size is %d bytes, but it has a table at offset %d", size, where)
 		}
 		return nil
 	})
@@ -135,7 +135,7 @@ func qcow2Packed(ctx context.Context, r io.ReaderAt, size int64) error {
 	tables := size >> q.clusterBits
 	return eachEntry(r, q.at, q.entries, 8, func(first uint64) error {
 		if tables--; tables < 0 {
-			return damaged("it has more tables than room for them")
+			return damaged("it has more tables than fit in the file")
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -147,7 +147,7 @@ func qcow2Packed(ctx context.Context, r io.ReaderAt, size int64) error {
 			at := int64(e & (1<<shift - 1))
 			sectors := int64(e&(packed-1)>>shift) + 1
 			if at/SectorBytes+sectors > (size+SectorBytes-1)/SectorBytes {
-				return damaged("it has %d bytes, and data at %d", size, at)
+				return damaged("its size is %d bytes, but it has data at offset %d", size, at)
 			}
 			return nil
 		})
@@ -209,7 +209,7 @@ func vhdDynamic(r io.ReaderAt, h []byte, size int64) (content, error) {
 	}
 	footer, err := header(r, (size-1)/SectorBytes*SectorBytes, len(vhdCookie))
 	if err == nil && string(footer) != vhdCookie {
-		err = damaged("its last sector is not the footer that a VHD has")
+		err = damaged("its last sector is not a VHD footer")
 	}
 	return c, err
 }

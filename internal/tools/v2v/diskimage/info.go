@@ -37,7 +37,7 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	}
 	s, err := open(path, o.Format)
 	if err != nil {
-		return Info{}, fmt.Errorf("look at %s: %w", path, err)
+		return Info{}, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	defer s.Close()
 	i := Info{Path: path, Format: s.format, SizeBytes: uint64(s.size), ActualBytes: allocated(append(s.others, s.file)...), Notes: s.oddities()}
@@ -49,13 +49,13 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	if s.backup != nil {
 		files := s.backup.Files()
 		i.ActualBytes = allocated(files...)
-		i.Notes = append(i.Notes, fmt.Sprintf("It is a backup of %s, in %d images that belong together.", s.backup.Time().Format(time.DateTime), len(files)))
+		i.Notes = append(i.Notes, fmt.Sprintf("It is a backup from %s, in a chain of %d images.", s.backup.Time().Format(time.DateTime), len(files)))
 	}
 	switch {
 	case s.packed != nil:
 		c, err := s.lookInside(ctx)
 		if err != nil {
-			return i, fmt.Errorf("look at %s: %w", path, err)
+			return i, fmt.Errorf("inspect %s: %w", path, err)
 		}
 		i.Format, i.SizeBytes = c.format, uint64(c.size)
 		i.Notes = append(i.Notes, s.packed.note())
@@ -91,11 +91,11 @@ func (s *source) lookInside(ctx context.Context) (content, error) {
 		_, err = io.Copy(&e, r)
 	}
 	if err != nil && err != io.EOF {
-		return content{}, damaged("unpack it with %s: %v", s.packed.name, err)
+		return content{}, damaged("decompress with %s: %v", s.packed.name, err)
 	}
 	c, err := recognize(&e, e.size)
 	if errors.Is(err, errBetween) {
-		return c, fmt.Errorf("%w with %s, and in it is a %s image. An import unpacks it", ErrPacked, s.packed.name, c.format)
+		return c, fmt.Errorf("%w with %s and contains a %s image. It is decompressed on import", ErrPacked, s.packed.name, c.format)
 	}
 	return c, err
 }
@@ -107,9 +107,9 @@ type ends struct {
 }
 
 // ErrPacked says that an image must be unpacked before anybody knows how large its disk is.
-var ErrPacked = errors.New("it is packed")
+var ErrPacked = errors.New("it is compressed")
 
-var errBetween = errors.New("only the ends of the file are known")
+var errBetween = errors.New("only the start and end of the file are available")
 
 func (e *ends) Write(p []byte) (int, error) {
 	if n := SectorBytes - len(e.head); n > 0 {

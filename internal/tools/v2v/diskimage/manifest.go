@@ -123,7 +123,7 @@ func (d digest) check(ctx context.Context, r io.Reader, read func(int)) error {
 		return err
 	}
 	if sum := hex.EncodeToString(h.Sum(nil)); sum != d.sum {
-		return fmt.Errorf("%w: its digest is %s, and %s in the manifest", ErrDamaged, sum, d.sum)
+		return fmt.Errorf("%w: its digest is %s, but the manifest has %s", ErrDamaged, sum, d.sum)
 	}
 	return nil
 }

@@ -9,9 +9,9 @@ import (
 func (s *source) oddities() []string {
 	switch {
 	case s.snapshots == 1:
-		return []string{"The image keeps a snapshot, which is left out: the disk is as it was last."}
+		return []string{"The image contains a snapshot, which is not imported: only the current state is."}
 	case s.snapshots > 1:
-		return []string{fmt.Sprintf("The image keeps %d snapshots, which are left out: the disk is as it was last.", s.snapshots)}
+		return []string{fmt.Sprintf("The image contains %d snapshots, which are not imported: only the current state is.", s.snapshots)}
 	}
 	return nil
 }
@@ -32,12 +32,12 @@ func oddities(disk io.ReaderAt, size int64) []string {
 	case string(head[SectorBytes:][:8]) == signature:
 		end = sectors(le.Uint64(head[SectorBytes+32:]) + 1)
 	case string(head[large:][:8]) == signature:
-		return []string{"Its partition table is for sectors of 4,096 bytes: a guest finds the partitions only on a disk with logical-block=4096."}
+		return []string{"Its partition table uses 4,096-byte sectors: the guest's disk needs logical-block=4096."}
 	default:
 		end = lastPartition(head[:SectorBytes])
 	}
 	if end > size {
-		return []string{fmt.Sprintf("Its partition table is for a disk of %d bytes, and it has %d: the image may have been cut off on its way.", end, size)}
+		return []string{fmt.Sprintf("Its partition table describes %d bytes, but the disk has %d: the image may be truncated.", end, size)}
 	}
 	return nil
 }

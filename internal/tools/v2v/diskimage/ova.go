@@ -85,7 +85,7 @@ func (s *source) list() (*archive, error) {
 
 func (s *source) small(m member, most int64) ([]byte, error) {
 	if m.n > most || m.holes {
-		return nil, fmt.Errorf("%q of the archive has %d bytes", m.name, m.n)
+		return nil, fmt.Errorf("%q in the archive has %d bytes", m.name, m.n)
 	}
 	return header(s, m.at, int(m.n))
 }
@@ -111,13 +111,13 @@ func (s *source) descriptor(a *archive) ([]byte, error) {
 	}
 	for _, m := range a.members {
 		if m.name == "ova.xml" {
-			return nil, fmt.Errorf("%w but an export of XenServer (XVA): export the machine as OVF or OVA", ErrNoDisk)
+			return nil, fmt.Errorf("%w but a XenServer export (XVA): export the VM as OVF or OVA", ErrNoDisk)
 		}
 	}
 	if len(a.members) == 0 {
 		return nil, errors.New("the archive is empty")
 	}
-	return nil, fmt.Errorf("there is no .ovf description in the archive. It begins with %q: unpack it (tar xf), and import the image in it", a.members[0].name)
+	return nil, fmt.Errorf("the archive has no .ovf descriptor. Its first file is %q: extract it (tar xf), and import the image", a.members[0].name)
 }
 
 // find finds the file that a description means, or its pieces in their order. Archives are packed by people, too, and by machines that do not tell
@@ -134,7 +134,7 @@ func (a *archive) find(name string) ([]member, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("the description names the disk %q, which is not in the archive", name)
+	return nil, fmt.Errorf("the descriptor refers to the disk %q, which is not in the archive", name)
 }
 
 // named is the file with that name. Of two tar keeps the last.
@@ -161,7 +161,7 @@ func (a *archive) pieces(first member) ([]member, error) {
 	}
 	for _, m := range found {
 		if m.holes {
-			return nil, fmt.Errorf("tar has left out the holes of %q: unpack the archive (tar xf), and import from there", m.name)
+			return nil, fmt.Errorf("%q is a sparse tar entry: extract the archive (tar xf), and import the extracted files", m.name)
 		}
 	}
 	return found, nil
@@ -208,7 +208,7 @@ func (s *source) enter(name string, number int) error {
 		return fmt.Errorf("disk %q: %w", s.within, err)
 	}
 	if s.format == OVA {
-		return fmt.Errorf("disk %q: %w but an archive itself", s.within, ErrNoDisk)
+		return fmt.Errorf("disk %q: %w but a nested archive", s.within, ErrNoDisk)
 	}
 	return nil
 }
@@ -244,10 +244,10 @@ func (s *source) numbered(a *archive, number int) (string, error) {
 		return "", err
 	}
 	if number < 0 || number >= len(d.Disks) {
-		return "", fmt.Errorf("the archive has %d disks: there is no number %d", len(d.Disks), number)
+		return "", fmt.Errorf("the archive has %d disks: disk %d does not exist", len(d.Disks), number)
 	}
 	if d.Disks[number].Source == "" {
-		return "", fmt.Errorf("disk %d is empty, and has no image: `pollux disk create` makes one of %s", number, plain.Size(d.Disks[number].SizeBytes))
+		return "", fmt.Errorf("disk %d is empty and has no image: create one of %s with `pollux disk create`", number, plain.Size(d.Disks[number].SizeBytes))
 	}
 	return d.Disks[number].Source, nil
 }
@@ -260,7 +260,7 @@ func Descriptor(path string) ([]byte, error) {
 	}
 	defer s.Close()
 	if s.pieces != nil {
-		return nil, fmt.Errorf("read %s: the archive is in pieces: put them together first (cat %s.0* > %s)", path, s.called, s.called)
+		return nil, fmt.Errorf("read %s: the archive is split: join the parts first (cat %s.0* > %s)", path, s.called, s.called)
 	}
 	var text []byte
 	a, err := s.list()

@@ -203,15 +203,15 @@ func TestArchivesThatCanNotBeUsed(t *testing.T) {
 		text    string
 	}{
 		"no such disk":    {[]entry{{"m.ovf", described(4096, "a.img")}, {"b.img", img}}, "not in the archive"},
-		"a lost piece":    {[]entry{{"m.ovf", described(4096, "a.img")}, {"a.img.000000000", img}, {"a.img.000000002", img}}, "a.img.000000001 is not"},
-		"a short piece":   {[]entry{{"m.ovf", described(4096, "a.img")}, {"a.img.000000000", img[1:]}, {"a.img.000000001", img}}, "its piece 1"},
+		"a lost piece":    {[]entry{{"m.ovf", described(4096, "a.img")}, {"a.img.000000000", img}, {"a.img.000000002", img}}, "a.img.000000001 is missing"},
+		"a short piece":   {[]entry{{"m.ovf", described(4096, "a.img")}, {"a.img.000000000", img[1:]}, {"a.img.000000001", img}}, "part 1"},
 		"a file outside":  {[]entry{{"m.ovf", described(4096, "../../etc/shadow")}, {"a.img", img}}, "not in the archive"},
 		"in other files":  {[]entry{{"m.ovf", described(4096, "a.vmdk")}, {"a.vmdk", vmdk}}, "/etc/shadow"},
-		"within itself":   {[]entry{{"m.ovf", described(4096, "m.ova")}, {"m.ova", readFile(t, archived(t, entry{"a", img}))}}, "archive itself"},
+		"within itself":   {[]entry{{"m.ovf", described(4096, "m.ova")}, {"m.ova", readFile(t, archived(t, entry{"a", img}))}}, "nested archive"},
 		"of XenServer":    {[]entry{{"ova.xml", img}, {"Ref:1/00000000", img}}, "XenServer"},
 		"no description":  {[]entry{{"box.img", img}}, "box.img"},
 		"no XML":          {[]entry{{"m.ovf", img}}, "XML"},
-		"nothing at all":  {nil, "no ova image"},
+		"nothing at all":  {nil, "format is not ova"},
 		"a vast manifest": {[]entry{{"m.ovf", described(4096, "a.img")}, {"a.img", img}, {"m.mf", make([]byte, maxManifest+1)}}, "m.mf"},
 	} {
 		ova, back := archived(t, c.entries...), filepath.Join(t.TempDir(), "back")

@@ -21,9 +21,9 @@ type packer struct {
 // note says what an import does about it.
 func (p *packer) note() string {
 	if p == &joining {
-		return "It is in pieces; an import puts them together."
+		return "It is split; the parts are joined on import."
 	}
-	return "It is packed with " + p.name + "; an import unpacks it."
+	return "It is compressed with " + p.name + ", and is decompressed on import."
 }
 
 // maxWindow is how much memory of this host an unpacking may take. All tools stay below it unless told otherwise.
@@ -129,7 +129,7 @@ func (p *packer) unpack(ctx context.Context, from io.Reader, read func(int)) (io
 		return nil, ctx.Err()
 	}
 	if err != nil {
-		return nil, damaged("unpack it with %s: %v", p.name, err)
+		return nil, damaged("decompress with %s: %v", p.name, err)
 	}
 	return r, nil
 }

@@ -79,7 +79,7 @@ func TestPackedImagesAreUnpacked(t *testing.T) {
 			t.Parallel()
 			image, back := file(t, name, packed), filepath.Join(t.TempDir(), "back")
 			i, err := Look(t.Context(), image, "")
-			if err != nil || i.SizeBytes != uint64(len(want)) || len(i.Notes) == 0 || !strings.Contains(i.Notes[0], "packed with") {
+			if err != nil || i.SizeBytes != uint64(len(want)) || len(i.Notes) == 0 || !strings.Contains(i.Notes[0], "compressed with") {
 				t.Errorf("look: %+v %v", i, err)
 			}
 			if i, err = Import(t.Context(), image, back, Options{}); err != nil {
@@ -203,12 +203,12 @@ func TestWhatIsNoDiskIsRefused(t *testing.T) {
 		"disk.qcow2":               {page, "web page"},
 		"ehr.ovf":                  {[]byte("<?xml version=\"1.0\"?><Envelope/>"), "pollux guest import"},
 		"ehr.xml":                  {[]byte("<domain type='kvm'>"), "pollux guest import"},
-		"ehr.vmx":                  {[]byte(".encoding = \"UTF-8\"\nconfig.version = \"8\"\n"), "the disks that it names"},
+		"ehr.vmx":                  {[]byte(".encoding = \"UTF-8\"\nconfig.version = \"8\"\n"), "the disks that it lists"},
 		"disk.raw.tar.gz":          {gzipped(t, archive.Bytes()), "tar xf"},
 		"backup.vma.zst":           {zstdPacked(t, append([]byte("VMA\x00\x00\x00\x00\x01"), make([]byte, 4096)...)), "Proxmox"},
 		"page.gz":                  {gzipped(t, page), "web page"},
-		"twice.gz":                 {gzipped(t, gzipped(t, make([]byte, 4096))), "packed with gzip"},
-		"disk.tar":                 {archive.Bytes(), "there is no .ovf"},
+		"twice.gz":                 {gzipped(t, gzipped(t, make([]byte, 4096))), "compressed again with gzip"},
+		"disk.tar":                 {archive.Bytes(), "the archive has no .ovf"},
 		"empty":                    {nil, "empty"},
 		"records.vhd":              {make([]byte, 1<<20), "footer"},
 	} {

@@ -58,7 +58,7 @@ func TestAChangedDevice(t *testing.T) {
 	if got, err := io.ReadAll(p.Disk()); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, or others, have been read: %v", len(got), err)
 	}
-	if said := p.Abandon(io.EOF).Error(); !strings.Contains(said, volume+" has the disk as it is in the image") {
+	if said := p.Abandon(io.EOF).Error(); !strings.Contains(said, volume+" contains the unmodified disk") {
 		t.Error(said)
 	}
 	err = p.Change(func(w io.WriterAt) error {

@@ -64,17 +64,17 @@ func (j joined) ReadAt(b []byte, off int64) (done int, err error) {
 // whole looks whether a piece of the file is missing among all names there, as far as that can be seen.
 func (j joined) whole(name string, all []string) error {
 	if len(j) > maxPieces {
-		return fmt.Errorf("it has more than %d pieces: put them together first (cat %s.0* > %s)", maxPieces, name, name)
+		return fmt.Errorf("it has more than %d parts: join them first (cat %s.0* > %s)", maxPieces, name, name)
 	}
 	for _, other := range all {
 		number, ok := strings.CutPrefix(other, name+".")
 		if n, err := strconv.Atoi(number); ok && len(number) == len(firstPiece)-1 && err == nil && n >= len(j) {
-			return damaged("its piece %s is there, and %s is not", other, pieceName(name, len(j)))
+			return damaged("part %s exists, but %s is missing", other, pieceName(name, len(j)))
 		}
 	}
 	for i, p := range j {
 		if p.n == 0 || i < len(j)-1 && p.n != j[0].n || p.n > j[0].n {
-			return damaged("its piece %d has %d bytes, and the first one %d", i, p.n, j[0].n)
+			return damaged("part %d has %d bytes, but the first part has %d", i, p.n, j[0].n)
 		}
 	}
 	return nil

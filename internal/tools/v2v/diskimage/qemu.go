@@ -38,7 +38,7 @@ func (n node) window(at, size int64) node {
 }
 
 // errNoTool says what to install.
-var errNoTool = errors.New("qemu-img is missing, which reads and writes this format: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora), zypper install qemu-img (SUSE)")
+var errNoTool = errors.New("this format requires qemu-img: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora), zypper install qemu-img (SUSE)")
 
 // qemuImg runs qemu-img. What it writes goes to out.
 func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
@@ -79,7 +79,8 @@ func translate(text string, err error) error {
 	case has("No space left on device"):
 		return fmt.Errorf("%w: %w", unix.ENOSPC, err)
 	case has("log that needs to be replayed"):
-		return errors.New("the machine or its host was not shut down cleanly, and the image's log has changes that are not yet in it. Start the machine and shut it down; or let `qemu-img check -r all` write them into a copy of the image")
+		return errors.New("the source VM or its host was not shut down cleanly, and the image's log has unapplied changes. " +
+			"Start the VM and shut it down, or run `qemu-img check -r all` on a copy of the image")
 	case has("truncated"), has("after end of file"):
 		return damaged("%s", text)
 	}

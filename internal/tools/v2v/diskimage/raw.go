@@ -46,9 +46,9 @@ func Resize(path string, size uint64, o ResizeOptions) (Info, error) {
 	case err != nil:
 		return Info{}, fmt.Errorf("resize %s: %w", path, err)
 	case !st.Mode().IsRegular():
-		return Info{}, fmt.Errorf("resize %s: it is no regular file", path)
+		return Info{}, fmt.Errorf("resize %s: not a regular file", path)
 	case uint64(st.Size()) > size && !o.Shrink:
-		return Info{}, fmt.Errorf("resize %s: it has %d bytes, and a smaller size cuts off what lies behind byte %d: shrink the file systems in it first, then give --shrink",
+		return Info{}, fmt.Errorf("resize %s: it has %d bytes, and shrinking discards all data after byte %d: shrink its file systems first, then use --shrink",
 			path, st.Size(), size)
 	}
 	if !o.Raw {
@@ -64,7 +64,7 @@ func Resize(path string, size uint64, o ResizeOptions) (Info, error) {
 
 func checkSize(size uint64) error {
 	if size == 0 || size%SectorBytes != 0 || size > 1<<62 {
-		return fmt.Errorf("a disk of %d bytes: its size is a multiple of %d, and not 0", size, SectorBytes)
+		return fmt.Errorf("invalid disk size of %d bytes: must be a positive multiple of %d", size, SectorBytes)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func describeRaw(path string) (Info, error) {
 }
 
 // ErrNotRaw says that a file is an image of another format, where a raw disk is needed.
-var ErrNotRaw = errors.New("it is no raw disk")
+var ErrNotRaw = errors.New("not a raw disk")
 
 // CheckRaw refuses a file that is an image of another format: the guest would get the bytes of the image as
 // its disk. A VHD of fixed size passes, since the disk lies in it as it is.
@@ -104,5 +104,5 @@ func checkRaw(f *os.File, fixed bool) error {
 	case c.format == "":
 		return err
 	}
-	return fmt.Errorf("%w but looks like a %s image: make a raw disk of it with `pollux disk import`", ErrNotRaw, c.format)
+	return fmt.Errorf("%w but apparently a %s image: convert it with `pollux disk import`", ErrNotRaw, c.format)
 }

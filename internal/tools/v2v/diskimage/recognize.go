@@ -28,11 +28,11 @@ type content struct {
 var (
 	// ErrForeign says that an image needs other files of this machine, which a conversion would read into
 	// the guest's disk.
-	ErrForeign = errors.New("the image refers to files besides itself")
+	ErrForeign = errors.New("the image refers to external files")
 	// ErrNoDisk says that a file is known for something else than a disk.
-	ErrNoDisk = errors.New("it is no disk image")
+	ErrNoDisk = errors.New("not a disk image")
 	// ErrDamaged says that an image contradicts itself or is not whole.
-	ErrDamaged = errors.New("the image is damaged or was cut off on its way")
+	ErrDamaged = errors.New("the image is damaged or truncated")
 )
 
 func damaged(format string, a ...any) error {
@@ -50,7 +50,7 @@ var (
 // header reads n bytes at an offset. An image that ends before is damaged.
 func header(r io.ReaderAt, offset int64, n int) ([]byte, error) {
 	if offset < 0 {
-		return nil, damaged("something of it is to lie at byte %d", uint64(offset))
+		return nil, damaged("it refers to data at byte %d", uint64(offset))
 	}
 	b := make([]byte, n)
 	if k, err := r.ReadAt(b, offset); k < n {
@@ -64,28 +64,28 @@ func header(r io.ReaderAt, offset int64, n int) ([]byte, error) {
 
 // strangers are files that people take for disks, by their first bytes, and what to do with them.
 var strangers = []struct{ magic, what string }{
-	{"PK\x03\x04", "a zip archive: unpack it and import the image in it"},
-	{"7z\xbc\xaf\x27\x1c", "a 7z archive: unpack it and import the image in it"},
-	{"Rar!\x1a\x07", "a RAR archive: unpack it and import the image in it"},
-	{"MSCF\x00\x00\x00\x00", "a cabinet archive: unpack it and import the image in it"},
-	{"\x04\x22\x4d\x18", "packed with lz4: unpack it first (lz4 -d)"},
-	{"\x89LZO\x00\r\n\x1a\n", "packed with lzop: unpack it first (lzop -d)"},
-	{"LZIP\x01", "packed with lzip: unpack it first (lzip -d)"},
-	{"VMA\x00\x00\x00\x00\x01", "a backup of Proxmox VE: unpack it there (vma extract), and import the disks in it"},
-	{"\xbe\xba\xfe\xca\x00\x00\x00\x00", "the data of a snapshot of ESXi: delete the machine's snapshots there, and import the small .vmdk file that names its data"},
-	{"COWD", "the data of a snapshot of ESXi: delete the machine's snapshots there, and import the small .vmdk file that names its data"},
-	{"MSWIM\x00\x00\x00", "a Windows installation image (WIM), which has files and no disk"},
+	{"PK\x03\x04", "a zip archive: extract it and import the image"},
+	{"7z\xbc\xaf\x27\x1c", "a 7z archive: extract it and import the image"},
+	{"Rar!\x1a\x07", "a RAR archive: extract it and import the image"},
+	{"MSCF\x00\x00\x00\x00", "a cabinet archive: extract it and import the image"},
+	{"\x04\x22\x4d\x18", "an lz4 file: decompress it first (lz4 -d)"},
+	{"\x89LZO\x00\r\n\x1a\n", "an lzop file: decompress it first (lzop -d)"},
+	{"LZIP\x01", "an lzip file: decompress it first (lzip -d)"},
+	{"VMA\x00\x00\x00\x00\x01", "a Proxmox VE backup: extract it on Proxmox (vma extract), and import its disks"},
+	{"\xbe\xba\xfe\xca\x00\x00\x00\x00", "an ESXi snapshot delta: delete the VM's snapshots in ESXi, and import the small .vmdk descriptor file"},
+	{"COWD", "an ESXi snapshot delta: delete the VM's snapshots in ESXi, and import the small .vmdk descriptor file"},
+	{"MSWIM\x00\x00\x00", "a Windows installation image (WIM), which contains only files"},
 }
 
 // texts are the beginnings of text files that lie beside disks, or come instead of them.
 var texts = []struct{ begin, what string }{
-	{"<?xml", "an XML file: `pollux guest import` reads the description of a machine"},
-	{"<domain", "the description of a machine: `pollux guest import` reads it"},
-	{"<envelope", "the description of a machine: `pollux guest import` reads it"},
-	{".encoding", "the configuration of a VMware machine: import the disks that it names"},
-	{"config.version", "the configuration of a VMware machine: import the disks that it names"},
-	{"<!doctype", "a web page, perhaps the answer to a download that failed"},
-	{"<html", "a web page, perhaps the answer to a download that failed"},
+	{"<?xml", "an XML file: use `pollux guest import` for a VM definition"},
+	{"<domain", "a VM definition: use `pollux guest import`"},
+	{"<envelope", "a VM definition: use `pollux guest import`"},
+	{".encoding", "a VMware VM configuration: import the disks that it lists"},
+	{"config.version", "a VMware VM configuration: import the disks that it lists"},
+	{"<!doctype", "a web page, possibly from a failed download"},
+	{"<html", "a web page, possibly from a failed download"},
 }
 
 // recognize finds out what a file of size bytes is. What nobody knows is a raw disk.
@@ -123,7 +123,7 @@ func recognize(r io.ReaderAt, size int64) (content, error) {
 		return c, err
 	}
 	if c.size <= 0 || c.size > MaxBytes {
-		return c, damaged("it gives its disk %d bytes", uint64(c.size))
+		return c, damaged("it declares a disk size of %d bytes", uint64(c.size))
 	}
 	return c, nil
 }
@@ -145,7 +145,7 @@ func rawOrStranger(r io.ReaderAt, head []byte, size int64) (content, error) {
 		return content{format: OVA, size: size}, nil
 	}
 	if m := packing(head); m != nil {
-		return content{}, fmt.Errorf("%w but packed with %s: `pollux disk import` unpacks it", ErrNoDisk, m.name)
+		return content{}, fmt.Errorf("%w but a file compressed with %s: `pollux disk import` decompresses it", ErrNoDisk, m.name)
 	}
 	if size >= SectorBytes {
 		tail := make([]byte, SectorBytes)

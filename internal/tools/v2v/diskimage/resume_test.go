@@ -57,7 +57,7 @@ func TestAnImportGoesOn(t *testing.T) {
 			raw, image, target := filepath.Join(dir, "raw"), filepath.Join(dir, "image"), filepath.Join(dir, "target")
 			want := full(t, raw)
 			written(t, raw, image, []string{"-O", form})
-			if err := breakOff(t, image, target, o); !strings.Contains(err.Error(), "goes on from there") {
+			if err := breakOff(t, image, target, o); !strings.Contains(err.Error(), "to resume") {
 				t.Errorf("the error does not say how to go on: %v", err)
 			}
 			first := int64(-1)
@@ -122,7 +122,7 @@ func TestAnImportBeginsAnewWhenTheImageChanged(t *testing.T) {
 	if err := os.Chtimes(image, time.Time{}, time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	if i, err := Import(t.Context(), image, target, o); err != nil || len(i.Notes) != 1 || !strings.Contains(i.Notes[0], "changed since") {
+	if i, err := Import(t.Context(), image, target, o); err != nil || len(i.Notes) != 1 || !strings.Contains(i.Notes[0], "has changed") {
 		t.Errorf("%+v %v", i, err)
 	}
 	if got, err := os.ReadFile(target); err != nil || !bytes.Equal(got, want) {
@@ -233,7 +233,7 @@ func TestADeviceIsWrittenAndNotReplaced(t *testing.T) {
 		t.Error("a device was imported into itself")
 	}
 	small := device(t, 1<<20)
-	if _, err := Import(t.Context(), raw, small, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "larger") {
+	if _, err := Import(t.Context(), raw, small, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "enlarge it") {
 		t.Errorf("a device that is too small: %v", err)
 	}
 	if b := begin(t, small, 512); b[0] != 0xee {
@@ -315,7 +315,7 @@ func TestAnImageInUseIsNotRead(t *testing.T) {
 	if _, err := out.Read(make([]byte, 1)); err != nil { // the prompt: it is open
 		t.Fatal(err)
 	}
-	if _, err := Import(t.Context(), image, filepath.Join(dir, "x"), Options{}); err == nil || !strings.Contains(err.Error(), "running machine") {
+	if _, err := Import(t.Context(), image, filepath.Join(dir, "x"), Options{}); err == nil || !strings.Contains(err.Error(), "running VM") {
 		t.Errorf("an image that a machine writes to: %v", err)
 	}
 	if err := errors.Join(in.Close(), machine.Wait()); err != nil {

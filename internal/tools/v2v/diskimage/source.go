@@ -59,7 +59,7 @@ func openDisk(path string, o Options) (*source, error) {
 	case s.format == OVA:
 		err = s.enter(o.Member, o.Number)
 	case o.Member != "":
-		err = fmt.Errorf("it is no archive, in which %q could be", o.Member)
+		err = fmt.Errorf("not an archive, so it cannot contain %q", o.Member)
 	case o.Manifest != "":
 		err = s.listed(o.Manifest)
 	}
@@ -127,16 +127,16 @@ func (s *source) measure() error {
 	case m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0:
 		s.isDevice = true
 	default:
-		return errors.New("it is neither a file nor a block device")
+		return errors.New("neither a file nor a block device")
 	}
 	if s.n, err = s.file.Seek(0, io.SeekEnd); err != nil {
-		return fmt.Errorf("find its size: %w", err)
+		return fmt.Errorf("determine its size: %w", err)
 	}
 	if s.n == 0 {
 		return errors.New("it is empty")
 	}
 	if err := unix.Flock(int(s.file.Fd()), unix.LOCK_SH|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) || usedByQEMU(s.file) {
-		return errors.New("it is in use by a running machine, or by a program that writes to it: end that first")
+		return errors.New("it is in use by a running VM or another writer: stop that first")
 	}
 	// What lseek calls a hole is one only when everything is written. Where nothing can be written back nothing is missing.
 	_ = blockfile.Sync(s.file)
@@ -175,10 +175,10 @@ func (s *source) look(format Format) error {
 		return err
 	}
 	if format != "" && format != s.format {
-		return fmt.Errorf("it is no %s image; it looks like %s", format, s.format)
+		return fmt.Errorf("the format is not %s; it looks like %s", format, s.format)
 	}
 	if s.format == Raw && strings.EqualFold(filepath.Ext(s.name()), ".vhd") {
-		return damaged("by its name it is a VHD, which ends with a footer, and it has none. If it is a raw disk, say --format raw")
+		return damaged("the name suggests a VHD, but the VHD footer is missing. For a raw disk, use --format raw")
 	}
 	if s.format == QCOW2 && !s.isDevice {
 		if err := s.lookForBackup(); err != nil {
@@ -220,15 +220,15 @@ func (s *source) name() string {
 func (s *source) alone() error {
 	switch {
 	case s.backing != "":
-		return fmt.Errorf("%w: it has only what was written since a snapshot, or since it was made from %q. Delete the snapshots where it comes from, or flatten it there (qemu-img convert)", ErrForeign, s.backing)
+		return fmt.Errorf("%w: it contains only the changes since a snapshot or relative to %q. Delete the snapshots or flatten the image (qemu-img convert) on the source system", ErrForeign, s.backing)
 	case s.external != "":
-		return fmt.Errorf("%w: its data lie in %s. Flatten it where it comes from (qemu-img convert)", ErrForeign, s.external)
+		return fmt.Errorf("%w: its data is in %s. Flatten it on the source system (qemu-img convert)", ErrForeign, s.external)
 	case s.sectorBytes != 0 && s.sectorBytes != SectorBytes:
-		return fmt.Errorf("its disk has sectors of %d bytes, and guests see sectors of %d. Copy it onto a disk with such sectors where it comes from", s.sectorBytes, SectorBytes)
+		return fmt.Errorf("its disk has sectors of %d bytes, but guests use %d. Copy it to a disk with that sector size on the source system", s.sectorBytes, SectorBytes)
 	case s.encrypted:
-		return errors.New("it is encrypted: decrypt it where it comes from")
+		return errors.New("it is encrypted: decrypt it on the source system")
 	case len(s.extents) > 0 && s.within != "":
-		return fmt.Errorf("%w: its data lie in %q and perhaps others. Unpack the archive (tar xf), and import from there", ErrForeign, s.extents[0])
+		return fmt.Errorf("%w: its data is in %q and possibly other files. Extract the archive (tar xf), and import the extracted files", ErrForeign, s.extents[0])
 	}
 	for _, e := range s.extents {
 		if _, err := s.extent(e); err != nil {
@@ -251,16 +251,16 @@ func (s *source) extent(name string) (fs.FileInfo, error) {
 	}
 	// QEMU takes what stands before a colon for the way to get there, such as a network.
 	if filepath.Dir(path) != dir || strings.ContainsAny(name, ":\\") {
-		return nil, fmt.Errorf("%w: a part of it lies in %q, outside of the image's folder", ErrForeign, name)
+		return nil, fmt.Errorf("%w: the extent %q is outside the image's directory", ErrForeign, name)
 	}
 	st, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("its data lie in %q, which is not beside it: copy that file, too", name)
+		return nil, fmt.Errorf("its data file %q is missing: copy it to the same directory", name)
 	case err != nil:
 		return nil, err
 	case !st.Mode().IsRegular():
-		return nil, fmt.Errorf("%w: %q beside it is no regular file", ErrForeign, name)
+		return nil, fmt.Errorf("%w: %q is not a regular file", ErrForeign, name)
 	}
 	return st, nil
 }

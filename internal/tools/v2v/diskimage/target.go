@@ -25,7 +25,7 @@ func place(path string, overwrite bool) (real string, isDevice bool, err error) 
 		return "", false, err
 	}
 	if !overwrite {
-		return "", false, fmt.Errorf("%s exists: give another name, or --force to replace it", path)
+		return "", false, fmt.Errorf("%s exists: choose another name, or use --force to replace it", path)
 	}
 	if real, err = filepath.EvalSymlinks(path); err != nil {
 		return "", false, fmt.Errorf("follow the link %s: %w", path, err)
@@ -36,7 +36,7 @@ func place(path string, overwrite bool) (real string, isDevice bool, err error) 
 	}
 	isDevice = st.Mode()&fs.ModeDevice != 0 && st.Mode()&fs.ModeCharDevice == 0
 	if !isDevice && !st.Mode().IsRegular() {
-		return "", false, fmt.Errorf("%s is neither a file nor a block device: nothing replaces it", path)
+		return "", false, fmt.Errorf("%s is neither a file nor a block device, and cannot be replaced", path)
 	}
 	return real, isDevice, nil
 }
@@ -110,15 +110,15 @@ func workFolder(path string) string {
 func (t *target) begin(of string) error {
 	// A guest's directory is made by its first start, or by the image that comes before.
 	if err := os.MkdirAll(filepath.Dir(t.path), 0o700); err != nil {
-		return fmt.Errorf("make the directory of %s: %w", t.path, err)
+		return fmt.Errorf("create the directory for %s: %w", t.path, err)
 	}
 	dir := workFolder(t.path)
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make room for %s: %w", t.path, err)
+		return fmt.Errorf("create a work directory for %s: %w", t.path, err)
 	}
 	lock, err := OpenLocked(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW)
 	if err != nil {
-		return fmt.Errorf("another import writes %s: %w", t.path, err)
+		return fmt.Errorf("another import is writing to %s: %w", t.path, err)
 	}
 	t.dir, t.held = dir, append(t.held, lock)
 	if b, err := os.ReadFile(filepath.Join(dir, noteName)); err == nil && json.Unmarshal(b, &t.note) == nil && t.note.Of == of && of != "" {
@@ -127,7 +127,7 @@ func (t *target) begin(of string) error {
 		}
 	}
 	if t.note.Done > 0 {
-		t.lost = fmt.Sprintf("An earlier import had come to %s. It was of another image, or this one has changed since: all was read anew.", plain.Size(uint64(t.note.Done)))
+		t.lost = fmt.Sprintf("An earlier import had reached %s, but its image was different or has changed. The import was restarted from the beginning.", plain.Size(uint64(t.note.Done)))
 	}
 	t.note = note{Of: of}
 	return t.anew()
@@ -173,10 +173,10 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 	if t.isDevice() {
 		have, err := t.disk.Seek(0, io.SeekEnd)
 		if err != nil {
-			return fmt.Errorf("find the size of %s: %w", t.path, err)
+			return fmt.Errorf("determine the size of %s: %w", t.path, err)
 		}
 		if have < t.size {
-			return fmt.Errorf("%s has %d bytes, and the disk %d: make it larger first", t.path, have, t.size)
+			return fmt.Errorf("%s has %d bytes, but the disk needs %d: enlarge it first", t.path, have, t.size)
 		}
 		return nil
 	}
@@ -188,7 +188,7 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 		}
 	}
 	if err := t.disk.Truncate(t.size); err != nil {
-		return fmt.Errorf("make a file of %s (the file system may not know files that large): %w", plain.Size(uint64(t.size)), err)
+		return fmt.Errorf("create a file of %s (the file system may not support files that large): %w", plain.Size(uint64(t.size)), err)
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func (t *target) reached(done int64) error {
 // finish makes the disk durable and gives it its name.
 func (t *target) finish() error {
 	if err := t.disk.Sync(); err != nil {
-		return fmt.Errorf("make %s durable: %w", t.path, err)
+		return fmt.Errorf("sync %s: %w", t.path, err)
 	}
 	if t.isDevice() {
 		return nil
@@ -239,7 +239,7 @@ func (t *target) abandon(err error) error {
 		return err
 	}
 	if t.isDevice() {
-		return fmt.Errorf("%w. What is on %s now is no disk: its first sectors are written last, and an import begins anew", err, t.path)
+		return fmt.Errorf("%w. %s does not contain a usable disk: the first sectors are written last, and a new import starts from the beginning", err, t.path)
 	}
 	if blockfile.NoRoom(err) {
 		t.note.Done = 0 // others need the room more
@@ -247,7 +247,7 @@ func (t *target) abandon(err error) error {
 	if t.note.Done == 0 {
 		return err
 	}
-	return fmt.Errorf("%w. The first %s are kept in %s: the same command goes on from there", err, plain.Size(uint64(t.note.Done)), t.dir)
+	return fmt.Errorf("%w. The first %s are kept in %s: run the same command to resume", err, plain.Size(uint64(t.note.Done)), t.dir)
 }
 
 // close lets go of the target. What nobody can go on with does not stay.

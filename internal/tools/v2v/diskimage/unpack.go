@@ -45,7 +45,7 @@ func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte
 		return ctx.Err()
 	}
 	if err != io.EOF {
-		return damaged("unpack it with %s: %v", s.packed.name, err)
+		return damaged("decompress with %s: %v", s.packed.name, err)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (j *job) unpack(ctx context.Context) error {
 			return err
 		}
 		if size += int64(len(b)); size > MaxBytes {
-			return fmt.Errorf("it has more than %s, the most that a guest's disk can have", plain.Size(uint64(MaxBytes)))
+			return fmt.Errorf("it exceeds the maximum disk size of %s", plain.Size(uint64(MaxBytes)))
 		}
 		if unsynced += int64(len(b)); unsynced >= j.piece {
 			unsynced = 0
@@ -120,7 +120,7 @@ func (j *job) fits(ctx context.Context, written int64) (counted bool, err error)
 		return nil
 	})
 	if errors.Is(err, errEnough) {
-		return false, fmt.Errorf("%w: it is packed, has more than %s of data, and the file system of %s has room for %s", ErrNoRoom, plain.Size(uint64(all)), j.to.path, plain.Size(uint64(free+written)))
+		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free", ErrNoRoom, plain.Size(uint64(all)), j.to.path, plain.Size(uint64(free+written)))
 	}
 	return err == nil, err
 }
@@ -128,14 +128,14 @@ func (j *job) fits(ctx context.Context, written int64) (counted bool, err error)
 // refuse looks at the beginning of what is packed, before all of it is unpacked.
 func refuse(head []byte) error {
 	if p := packing(head); p != nil {
-		return fmt.Errorf("what is in it is packed with %s again: unpack it once first", p.name)
+		return fmt.Errorf("its content is compressed again with %s: decompress the outer layer first", p.name)
 	}
 	_, err := rawOrStranger(bytes.NewReader(head), head, int64(len(head)))
 	if isTar(head) {
-		err = fmt.Errorf("%w but an archive of files: unpack it (tar xf), and import the image or the machine in it", ErrNoDisk)
+		err = fmt.Errorf("%w but a file archive: extract it (tar xf), and import the image or VM", ErrNoDisk)
 	}
 	if err != nil {
-		return fmt.Errorf("what is packed in it: %w", err)
+		return fmt.Errorf("decompressed content: %w", err)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func vhdx(r io.ReaderAt) (content, error) {
 	}
 	count := le.Uint32(h[8:])
 	if string(h[:4]) != "regi" || count > vhdxMaxEntries {
-		return c, damaged("its table of regions can't be read")
+		return c, damaged("its region table is unreadable")
 	}
 	var metadata int64
 	for i := range int64(count) {
@@ -44,7 +44,7 @@ func vhdx(r io.ReaderAt) (content, error) {
 	}
 	items := le.Uint16(h[10:])
 	if string(h[:8]) != "metadata" || items > vhdxMaxEntries {
-		return c, damaged("its metadata can't be read")
+		return c, damaged("its metadata is unreadable")
 	}
 	for i := range int64(items) {
 		e, err := header(r, metadata+32+i*32, 32)

@@ -16,14 +16,14 @@ func vmdkSparse(r io.ReaderAt, h []byte, size int64) (content, error) {
 	c := content{format: VMDK, size: int64(min(le.Uint64(h[12:]), 1<<53)) * SectorBytes}
 	at, n := le.Uint64(h[28:]), le.Uint64(h[36:])
 	if at > maxDescriptor || n > maxDescriptor/SectorBytes {
-		return c, damaged("its description is to have %d sectors at sector %d", n, at)
+		return c, damaged("it declares a descriptor of %d sectors at sector %d", n, at)
 	}
 	text, err := header(r, int64(at)*SectorBytes, 1)
 	if err != nil {
 		return c, err
 	}
 	if at == 0 || n == 0 || text[0] == 0 {
-		return c, fmt.Errorf("%w: it is one part of a disk in several files. Import the small .vmdk file beside it, which names them all", ErrForeign)
+		return c, fmt.Errorf("%w: it is one extent of a split disk. Import the small .vmdk descriptor file in the same directory", ErrForeign)
 	}
 	d, err := vmdkDescriptor(io.NewSectionReader(r, int64(at)*SectorBytes, int64(n)*SectorBytes))
 	if c.backing = d.backing; err != nil || c.backing != "" {
@@ -43,12 +43,12 @@ func vmdkWhole(r io.ReaderAt, h []byte, size int64) error {
 			return err
 		}
 		if string(h[:4]) != "KDMV" {
-			return damaged("it has no end")
+			return damaged("its end marker is missing")
 		}
 	}
 	capacity, grain, entries, directory := le.Uint64(h[12:]), le.Uint64(h[20:]), uint64(le.Uint32(h[44:])), le.Uint64(h[56:])
 	if grain == 0 || grain > 1<<20 || entries == 0 || entries > 1<<20 || directory > 1<<53 || capacity > MaxBytes/SectorBytes {
-		return damaged("tables of %d entries for pieces of %d sectors", entries, grain)
+		return damaged("tables of %d entries for grains of %d sectors", entries, grain)
 	}
 	tables := (capacity + grain*entries - 1) / (grain * entries)
 	if tables > 1<<25 {
@@ -62,7 +62,7 @@ func vmdkWhole(r io.ReaderAt, h []byte, size int64) error {
 		}
 		for i := range n {
 			if at := int64(le.Uint32(b[i*4:])) * SectorBytes; at != 0 && at+int64(entries)*4 > size {
-				return damaged("it has %d bytes, and a table at %d", size, at)
+				return damaged("its size is %d bytes, but it has a table at offset %d", size, at)
 			}
 		}
 		done += n
@@ -78,7 +78,7 @@ var vmdkExtent = regexp.MustCompile(`(?:RW|RDONLY|NOACCESS)[\s\v]+\+?(\d+)[\s\v]
 func vmdkDescriptor(r *io.SectionReader) (content, error) {
 	c := content{format: VMDK}
 	if r.Size() > maxDescriptor {
-		return c, damaged("its description has %d bytes", r.Size())
+		return c, damaged("its descriptor has %d bytes", r.Size())
 	}
 	text, err := io.ReadAll(r)
 	if err != nil {
@@ -87,7 +87,7 @@ func vmdkDescriptor(r *io.SectionReader) (content, error) {
 	for _, m := range vmdkExtent.FindAllSubmatch(text, -1) {
 		sectors, err := strconv.ParseInt(string(m[1]), 10, 64)
 		if err != nil || sectors > (MaxBytes-c.size)/SectorBytes {
-			return c, damaged("a part of %s sectors", m[1])
+			return c, damaged("an extent of %s sectors", m[1])
 		}
 		c.size += sectors * SectorBytes
 		if len(m[3]) > 0 {

@@ -18,71 +18,74 @@ type Change struct{ What, Windows, Linux string }
 var (
 	newSystem = Change{
 		What:    "Windows on Pollux",
-		Windows: "no Windows guest has been tried yet. Import a copy first, try all that the machine does, and keep the original",
+		Windows: "no Windows guest has been tested yet. Import a copy first, test all of its functions, and keep the source VM",
 	}
 	biosBoot = Change{
 		What: BIOSBoot,
-		Windows: "the guest boots through UEFI, from an EFI partition. In the machine at home run `mbr2gpt /convert /allowFullOS` (it comes with Windows 10 and Server 2019; for Server 2016, run it from their installation medium), " +
-			"set its firmware to UEFI, start it once, shut it down, and import it again",
-		Linux: "the guest boots through UEFI, from EFI/BOOT/BOOTX64.EFI on an EFI partition. In the machine at home make such a partition, mount it on /boot/efi, " +
-			"and run `grub-install --target=x86_64-efi --removable`. Or give the kernel with --kernel",
+		Windows: "the guest boots with UEFI and needs an EFI partition. " +
+			"In the source VM, run `mbr2gpt /convert /allowFullOS` (included in Windows 10 and Server 2019; " +
+			"for Server 2016, run it from their installation ISO), switch the firmware to UEFI, boot once, shut down, and import again",
+		Linux: "the guest boots with UEFI, from EFI/BOOT/BOOTX64.EFI on an EFI partition. " +
+			"In the source VM, create that partition, mount it on /boot/efi, and run `grub-install --target=x86_64-efi --removable`. Or specify a kernel with --kernel",
 	}
 	bootLoader = Change{
 		What: "UEFI variables",
-		Linux: "the guest begins with empty UEFI variables, so it finds its boot loader only as EFI/BOOT/BOOTX64.EFI on the EFI partition. Where that is missing, as on many Debian and Ubuntu systems, " +
-			"run `grub-install --target=x86_64-efi --removable` in the machine at home",
+		Linux: "the guest starts with empty UEFI variables, so its boot loader must be EFI/BOOT/BOOTX64.EFI on the EFI partition. " +
+			"If that is missing, as on many Debian and Ubuntu systems, run `grub-install --target=x86_64-efi --removable` in the source VM",
 	}
 	diskDriver = Change{
 		What: "disk driver",
-		Windows: "the guest sees virtio disks. Without their driver, viostor, Windows stops while it boots (INACCESSIBLE_BOOT_DEVICE). " +
-			"`--virtio-win virtio-win.iso` puts it in, together with the network card's",
-		Linux: "the guest sees virtio disks. virtio_blk must be in the initial RAM disk, and /dev/sda becomes /dev/vda: name file systems by UUID in /etc/fstab",
+		Windows: "the guest has virtio disks. Without the viostor driver, Windows fails to boot (INACCESSIBLE_BOOT_DEVICE). " +
+			"`--virtio-win virtio-win.iso` injects it along with the NIC driver",
+		Linux: "the guest has virtio disks. virtio_blk must be in the initial RAM disk, and /dev/sda becomes /dev/vda: use UUIDs in /etc/fstab",
 	}
 	nvmeDriver = Change{
 		What: "NVMe disks",
-		Windows: "with `--disk-bus nvme` the guest sees NVMe disks. Windows has their driver, but does not load it at boot where it has not needed it (INACCESSIBLE_BOOT_DEVICE). " +
-			"In the machine at home run `sc.exe config stornvme start= boot`, and shut it down without another boot",
-		Linux: "with `--disk-bus nvme` the guest sees NVMe disks. nvme must be in the initial RAM disk, and the disks get other names: name file systems by UUID in /etc/fstab",
+		Windows: "with `--disk-bus nvme` the guest has NVMe disks. Windows includes the driver, but loads it at boot only if it was needed before " +
+			"(INACCESSIBLE_BOOT_DEVICE). In the source VM, run `sc.exe config stornvme start= boot`, then shut down without rebooting",
+		Linux: "with `--disk-bus nvme` the guest has NVMe disks. nvme must be in the initial RAM disk, and device names change: use UUIDs in /etc/fstab",
 	}
 	moreDisks = Change{
-		What: "further disks",
-		Windows: "Windows Server may leave all disks but the first one offline. Before the move, say `san policy=OnlineAll` in diskpart; " +
-			"or afterwards `Get-Disk | Where-Object IsOffline | Set-Disk -IsOffline $false` in PowerShell",
+		What: "additional disks",
+		Windows: "Windows Server may leave all disks but the first offline. Before migrating, run `san policy=OnlineAll` in diskpart; " +
+			"or afterwards run `Get-Disk | Where-Object IsOffline | Set-Disk -IsOffline $false` in PowerShell",
 	}
 	netDriver = Change{
-		What: "network card",
-		Windows: "the guest has a new virtio network card, which needs the driver netkvm. Static settings (address, gateway, DNS) stay with the old card, which Windows hides, and the new one asks DHCP. " +
-			"Before the move, note what `ipconfig /all` says, and have DHCP give the address to the card's MAC address, so that the guest can be reached. " +
-			"Then remove the old card in Device Manager (View, Show hidden devices), and enter the settings again",
-		Linux: "the guest sees a virtio network card, which needs virtio_net. The card has another name: adapt what goes by the name (netplan, /etc/network/interfaces, NetworkManager)",
+		What: "NIC",
+		Windows: "the guest has a new virtio NIC, which needs the netkvm driver and uses DHCP. " +
+			"Static settings (address, gateway, DNS) stay with the old, hidden NIC. " +
+			"Before migrating, save the output of `ipconfig /all`, and create a DHCP reservation for the MAC address so that the guest is reachable. " +
+			"Then remove the old NIC in Device Manager (View, Show hidden devices), and enter the settings again",
+		Linux: "the guest has a virtio NIC, which needs virtio_net. The interface name changes: update any configuration that uses it (netplan, /etc/network/interfaces, NetworkManager)",
 	}
 	screen = Change{
 		What:    "screen",
-		Windows: "the guest gets a plain screen of at most 1024 by 768 pixels, for installation and repair. For daily work, switch on Remote Desktop before the move",
-		Linux:   "the guest has no screen unless you give `--screen`. It is reached over the network, and on its serial console if the kernel has `console=ttyS0`",
+		Windows: "the guest has a basic screen of at most 1024 by 768 pixels, for installation and repair. For daily work, enable Remote Desktop before migrating",
+		Linux:   "the guest has no screen unless you use `--screen`. Access it over the network, or on the serial console if the kernel has `console=ttyS0`",
 	}
 	repairMenu = Change{
 		What: "automatic repair",
-		Windows: "after a crash, Windows may wait in a repair menu until somebody looks at its screen. Before the move: `bcdedit /set {default} recoveryenabled no` and " +
-			"`bcdedit /set {default} bootstatuspolicy ignoreallfailures`",
+		Windows: "after a crash, Windows may wait for input in a repair menu. " +
+			"Before migrating, run `bcdedit /set {default} recoveryenabled no` and `bcdedit /set {default} bootstatuspolicy ignoreallfailures`",
 	}
 	wholeShutdown = Change{
-		What:    "shutdown before the move",
-		Windows: "uninstall VMware Tools or VirtualBox Guest Additions, and shut Windows down completely: `powercfg /h off`, then `shutdown /s /t 0`. Otherwise it wakes up on hardware that it does not know",
+		What: "shutdown before migration",
+		Windows: "uninstall VMware Tools or VirtualBox Guest Additions, and shut Windows down completely: `powercfg /h off`, then `shutdown /s /t 0`. " +
+			"Otherwise it resumes from hibernation on different hardware",
 	}
 	activation = Change{
 		What:    "licences",
-		Windows: "Windows and other programs may take the guest for a new computer, and ask to be activated again. Have the keys at hand",
+		Windows: "Windows and other software may detect new hardware and require reactivation. Have the product keys ready",
 	}
 	usbDevice = Change{
 		What:    "USB devices",
-		Windows: "a guest has no USB. A program with a licence dongle finds no licence: use a USB server on the network, or ask the program's maker for a licence without a dongle",
+		Windows: "guests have no USB, so licence dongles do not work: use a network USB server, or request a licence without a dongle from the vendor",
 		Linux:   "",
 	}
 )
 
 // plainScreen is said of a machine's graphics card, and of how its picture is served.
-const plainScreen = "the guest has a plain screen if it runs Windows or you give `--screen`, and none otherwise"
+const plainScreen = "the guest has a basic screen only if it runs Windows or you use `--screen`"
 
 // Changes are all of them, in the order of the manual.
 func Changes() []Change {

@@ -1,34 +1,25 @@
 package domain
 
 import (
-	"os"
+	"flag"
 	"strings"
 	"testing"
+
+	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
+
+var update = flag.Bool("update", false, "rewrite the generated blocks of the manual")
 
 // The manual says what the import prints.
 func TestTheManualListsAllChanges(t *testing.T) {
-	b, err := os.ReadFile("../../../../docs/import.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, windows, _ := strings.Cut(string(b), "\n### Windows\n")
-	windows, linux, ok := strings.Cut(windows, "\n### Linux\n")
-	if !ok {
-		t.Fatal("the manual has no lists of changes")
-	}
-	linux, _, _ = strings.Cut(linux, "\n## ")
-	for _, list := range []struct{ system, text string }{{Windows, windows}, {Linux, linux}} {
-		listed := strings.Join(strings.Fields(list.text), " ")
-		var want []string
+	for block, system := range map[string]string{"windows": Windows, "linux": Linux} {
+		var list strings.Builder
 		for _, c := range Changes() {
-			if text := map[string]string{Windows: c.Windows, Linux: c.Linux}[list.system]; text != "" {
-				want = append(want, "- **"+c.What+"**: "+text+".")
+			if text := map[string]string{Windows: c.Windows, Linux: c.Linux}[system]; text != "" {
+				list.WriteString("- **" + c.What + "**: " + text + ".\n")
 			}
 		}
-		if want := strings.Join(want, " "); !strings.HasSuffix(listed, want) {
-			t.Errorf("for %s the manual has\n%s\nand the import says\n%s", list.system, listed, strings.ReplaceAll(want, ". - **", ".\n- **"))
-		}
+		generated.Check(t, "../../../../docs/import.md", block, list.String(), *update)
 	}
 }
 
@@ -67,7 +58,7 @@ func TestChangesOfASystem(t *testing.T) {
 	}
 	disks := "scsi0:0.present = \"1\"\nscsi0:0.fileName = \"a.vmdk\"\nscsi0:1.present = \"1\"\nscsi0:1.fileName = \"b.vmdk\"\n"
 	d := parse(t, vmx("windows2019srv-64", disks))
-	if about(d, moreDisks.What) == "" || about(d, "network card 0: e1000e") != netDriver.Windows || about(d, "disk scsi0:1") != diskDriver.Windows {
+	if about(d, moreDisks.What) == "" || about(d, "NIC 0: e1000e") != netDriver.Windows || about(d, "disk scsi0:1") != diskDriver.Windows {
 		t.Errorf("nothing is said of disks and cards: %v", d.Left)
 	}
 	// A virtio card is a new one for Windows, too.
@@ -108,9 +99,9 @@ func TestUSBDevicesAreTold(t *testing.T) {
 // What a machine has in its memory and not on its disks, or reads from its hypervisor, is gone.
 func TestWhatIsNotOnDisks(t *testing.T) {
 	for text, what := range map[string]string{
-		"memSize = \"1024\"\ncheckpoint.vmState = \"records-1.vmss\"\n": "suspended machine",
+		"memSize = \"1024\"\ncheckpoint.vmState = \"records-1.vmss\"\n": "suspended VM",
 		"memSize = \"1024\"\nguestinfo.userdata = \"I2Nsb3Vk\"\n":       "guestinfo.userdata",
-		"memory: 1024\nlock: suspended\n":                               "suspended machine",
+		"memory: 1024\nlock: suspended\n":                               "suspended VM",
 	} {
 		if d := parse(t, text); about(d, what) == "" {
 			t.Errorf("nothing is said of the %s: %v", what, d.Left)

@@ -95,7 +95,7 @@ type Left struct {
 }
 
 // ErrDescription says that a description can't be understood.
-var ErrDescription = errors.New("the description of the machine can't be used")
+var ErrDescription = errors.New("invalid VM definition")
 
 const (
 	maxCPUs    = 1 << 16 // what can be a count at all; the guest's own limit is lower
@@ -140,7 +140,7 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	}
 	d := &Domain{CPUs: 1, System: o.System}
 	if guessed != "" {
-		d.leave("the text's encoding", "it is not UTF-8 and names no other: it is read as %s; check names with other letters than a to z", guessed)
+		d.leave("text encoding", "not UTF-8, and no encoding is declared: read as %s; check names with non-ASCII characters", guessed)
 	}
 	switch text = bytes.TrimSpace(text); {
 	case len(text) == 0:
@@ -152,7 +152,7 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	case isProxmox(text):
 		err = d.readProxmox(text)
 	default:
-		return nil, fmt.Errorf("%w: it is neither a domain XML of libvirt's, nor an OVF or OVA, nor a .vmx, nor a machine's configuration of Proxmox's", ErrDescription)
+		return nil, fmt.Errorf("%w: not a libvirt domain XML, OVF, OVA, .vmx or Proxmox VM configuration", ErrDescription)
 	}
 	if err == nil {
 		d.MemoryBytes = cmp.Or(d.MemoryBytes, o.MemoryBytes)
@@ -163,7 +163,7 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	}
 	d.tellChanges()
 	if d.more > 0 {
-		d.Left = append(d.Left, Left{What: fmt.Sprintf("%d more things", d.more), Why: unknown})
+		d.Left = append(d.Left, Left{What: fmt.Sprintf("%d more items", d.more), Why: unknown})
 	}
 	return d, nil
 }
@@ -182,7 +182,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 		switch e.name {
 		case "Envelope":
 			if len(top) > 1 {
-				return fmt.Errorf("%w: there are %d documents in the file: put each into a file of its own", ErrDescription, len(top))
+				return fmt.Errorf("%w: the file contains %d documents: put each in a separate file", ErrDescription, len(top))
 			}
 			return d.readOVF(e, o)
 		case "domain":
@@ -193,7 +193,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 			if how, ok := foreign[e.name]; ok {
 				return fmt.Errorf("%w: %s", ErrDescription, how)
 			}
-			return fmt.Errorf("%w: its root is <%s>; a domain XML of libvirt's has <domain>, an OVF <Envelope>", ErrDescription, e.name)
+			return fmt.Errorf("%w: the root element is <%s>; expected <domain> (libvirt) or <Envelope> (OVF)", ErrDescription, e.name)
 		}
 	}
 	e, err := choose(domains, o.Machine, func(e *element) string { return e.child("name").text() })
@@ -205,12 +205,12 @@ func (d *Domain) readXML(text []byte, o Options) error {
 
 // foreign says how to go on with the descriptions that this package does not read, by their root.
 var foreign = map[string]string{
-	"VirtualBox":     "it is VirtualBox's own file: export the machine (VBoxManage export NAME -o NAME.ova) and import the OVA",
-	"configuration":  "it is an old file of Hyper-V's, which only Hyper-V reads: read the machine's disks in with `pollux disk import`, and make the guest with `pollux guest create`",
-	"domainsnapshot": "it is a snapshot of libvirt's: import the machine itself (virsh dumpxml --inactive NAME)",
-	"network":        "it is a network of libvirt's, not a machine (virsh dumpxml --inactive NAME)",
-	"pool":           "it is a storage pool of libvirt's, not a machine (virsh dumpxml --inactive NAME)",
-	"volume":         "it is a volume of libvirt's, not a machine (virsh dumpxml --inactive NAME)",
+	"VirtualBox":     "this is a native VirtualBox file: export the VM (VBoxManage export NAME -o NAME.ova) and import the OVA",
+	"configuration":  "this is a legacy Hyper-V file, which is not supported: import the disks with `pollux disk import`, then use `pollux guest create`",
+	"domainsnapshot": "this is a libvirt snapshot: import the VM itself (virsh dumpxml --inactive NAME)",
+	"network":        "this is a libvirt network, not a VM (virsh dumpxml --inactive NAME)",
+	"pool":           "this is a libvirt storage pool, not a VM (virsh dumpxml --inactive NAME)",
+	"volume":         "this is a libvirt volume, not a VM (virsh dumpxml --inactive NAME)",
 }
 
 // choose finds the machine that is meant among several.
@@ -222,15 +222,15 @@ func choose(all []*element, wanted string, name func(*element) string) (*element
 	i := slices.Index(names, wanted)
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf("%w: there is no machine in it", ErrDescription)
+		return nil, fmt.Errorf("%w: it contains no VM", ErrDescription)
 	case len(all) > 1 && (wanted == "" || i >= 0) && slices.Contains(names[max(i, 0)+1:], names[max(i, 0)]):
-		return nil, fmt.Errorf("%w: it describes several machines with the name %q: put each into a file of its own (of virt-install: --print-xml 2)", ErrDescription, short(names[max(i, 0)]))
+		return nil, fmt.Errorf("%w: it contains several VMs named %q: put each in a separate file (with virt-install: --print-xml 2)", ErrDescription, short(names[max(i, 0)]))
 	case wanted != "" && i >= 0:
 		return all[i], nil
 	case wanted != "":
-		return nil, fmt.Errorf("%w: it describes no machine %q, but %s", ErrDescription, wanted, short(fmt.Sprintf("%q", names)))
+		return nil, fmt.Errorf("%w: VM %q not found; it contains %s", ErrDescription, wanted, short(fmt.Sprintf("%q", names)))
 	case len(all) > 1:
-		return nil, fmt.Errorf("%w: it describes %d machines: say with --machine which of them: %s", ErrDescription, len(all), short(fmt.Sprintf("%q", names)))
+		return nil, fmt.Errorf("%w: it contains %d VMs: select one with --machine: %s", ErrDescription, len(all), short(fmt.Sprintf("%q", names)))
 	}
 	return all[0], nil
 }
@@ -255,19 +255,19 @@ func short(s string) string {
 func (d *Domain) check() error {
 	switch {
 	case d.MemoryBytes == 0:
-		return fmt.Errorf("%w: it gives the machine no memory: say with --memory how much it has", ErrDescription)
+		return fmt.Errorf("%w: no memory size: specify it with --memory", ErrDescription)
 	case d.MemoryBytes < LeastMemory:
-		return fmt.Errorf("%w: it gives the machine %d bytes of memory: is the unit right?", ErrDescription, d.MemoryBytes)
+		return fmt.Errorf("%w: it specifies %d bytes of memory: check the unit", ErrDescription, d.MemoryBytes)
 	case d.CPUs < 1 || d.CPUs > maxCPUs:
-		return fmt.Errorf("%w: it gives the machine %d CPUs", ErrDescription, d.CPUs)
+		return fmt.Errorf("%w: it specifies %d vCPUs", ErrDescription, d.CPUs)
 	case len(d.Disks) > maxDevices || len(d.Nets) > maxDevices:
-		return fmt.Errorf("%w: it has %d disks and %d network cards", ErrDescription, len(d.Disks), len(d.Nets))
+		return fmt.Errorf("%w: it has %d disks and %d NICs", ErrDescription, len(d.Disks), len(d.Nets))
 	}
 	d.nameDisks()
 	const unit = 1 << 20 // as QEMU rounds it
 	d.MemoryBytes = (d.MemoryBytes + unit - 1) / unit * unit
 	if least := uint64(64 << 20); d.Kernel == "" && d.MemoryBytes < least {
-		d.leave("memory", "%d MiB are hardly enough for UEFI and what it boots: is the unit right?", d.MemoryBytes>>20)
+		d.leave("memory", "%d MiB is barely enough to boot with UEFI: check the unit", d.MemoryBytes>>20)
 	}
 	return nil
 }
@@ -291,7 +291,7 @@ func (d *Domain) nameDisks() {
 // quantity multiplies a number by its unit.
 func quantity(n, unit uint64) (uint64, error) {
 	if unit != 0 && n > (1<<62)/unit {
-		return 0, fmt.Errorf("%w: %d x %d bytes are more than any machine has", ErrDescription, n, unit)
+		return 0, fmt.Errorf("%w: %d x %d bytes is too large", ErrDescription, n, unit)
 	}
 	return n * unit, nil
 }

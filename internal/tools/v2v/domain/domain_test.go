@@ -42,7 +42,7 @@ func TestLibvirt(t *testing.T) {
 	}
 	// What changes the guest is told, and nothing else.
 	expect(t, left, "<currentMemory>", "<nvram>/var/lib/libvirt/qemu/nvram/radiology_VARS.fd", `<features>: <hyperv mode="custom">`, `<cpu mode="host-passthrough">`,
-		"<cpu>: <topology>", `disk sda: bus="scsi"`, `<disk type="file" device="cdrom">`, `network card 1: model "e1000e"`,
+		"<cpu>: <topology>", `disk sda: bus="scsi"`, `<disk type="file" device="cdrom">`, `NIC 1: model "e1000e"`,
 		`<graphics type="vnc">`, "<video>", `<hostdev type="pci" mode="subsystem">`, `<watchdog model="ib700">`, `<launchSecurity type="sev">`)
 }
 
@@ -55,7 +55,7 @@ func TestOVF(t *testing.T) {
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	expect(t, left, "disk disk: SCSI", "network card 0: VmxNet3", "\"card\" (resource type 24)")
+	expect(t, left, "disk disk: SCSI", "NIC 0: VmxNet3", "\"card\" (resource type 24)")
 }
 
 func expect(t *testing.T, left []Left, want ...string) {

@@ -43,12 +43,12 @@ func parseXML(text []byte) (top []*element, err error) {
 			return top, nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: it is no whole XML: %w", ErrDescription, err)
+			return nil, fmt.Errorf("%w: malformed XML: %w", ErrDescription, err)
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
 			if count++; count > maxElements || len(open) == maxDepth {
-				return nil, fmt.Errorf("%w: it has more than %d elements, or more than %d inside each other", ErrDescription, maxElements, maxDepth)
+				return nil, fmt.Errorf("%w: it has more than %d elements or more than %d levels of nesting", ErrDescription, maxElements, maxDepth)
 			}
 			e := &element{name: t.Name.Local}
 			for _, a := range t.Attr {
@@ -184,7 +184,7 @@ func (d *Domain) restInside(where, inside string, e *element, reasons map[string
 }
 
 // unknown is the reason for what this package knows nothing of.
-const unknown = "Pollux has nothing like it"
+const unknown = "not supported by Pollux"
 
 func reason(reasons map[string]string, name string) string {
 	if r, ok := reasons[name]; ok {

@@ -34,7 +34,7 @@ func (d *Domain) libvirtIdentity(root *element) {
 	d.UUID = root.child("uuid").text()
 	mode := root.child("os").child("smbios").attr("mode")
 	if mode == "host" {
-		d.leave(`<smbios mode="host">`, "the guest saw manufacturer and serial number of its host: where software is licensed to them, give them with --smbios")
+		d.leave(`<smbios mode="host">`, "the source VM saw its host's manufacturer and serial number: if software is licensed to them, set them with --smbios")
 	}
 	for _, info := range root.all("sysinfo") {
 		switch {
@@ -72,7 +72,7 @@ func (d *Domain) vmxIdentity(id string, hardware int, windows bool) {
 	}
 	b, err := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(id))
 	if err != nil || !vmxUUID.MatchString(id) {
-		d.leave("uuid.bios "+id, "it is no UUID: the guest gets one of its own")
+		d.leave("uuid.bios "+id, "invalid UUID: a new one is generated")
 		return
 	}
 	d.says("serial", "VMware-"+id)
@@ -95,7 +95,7 @@ func (d *Domain) proxmoxIdentity(text string) {
 		if coded {
 			b, err := base64.StdEncoding.DecodeString(value)
 			if err != nil {
-				d.leave("smbios1: "+name+"="+value, "it is not in base64, as the description says")
+				d.leave("smbios1: "+name+"="+value, "declared as base64, but not valid base64")
 				continue
 			}
 			value = string(b)

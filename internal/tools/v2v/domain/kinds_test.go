@@ -66,12 +66,12 @@ func TestMemory(t *testing.T) {
 	}
 	for text, why := range map[string]string{
 		"<memory>512</memory>":                        "did you mean <memory unit='MiB'>",
-		"<memory unit='b'>4096</memory>":              "is the unit right",
-		"<memory unit='acre'>1</memory>":              `sizes in "acre"`,
-		"<memory unit='TiB'>99999999999</memory>":     "more than any machine has",
-		"<memory>-1</memory>":                         "a size of",
+		"<memory unit='b'>4096</memory>":              "check the unit",
+		"<memory unit='acre'>1</memory>":              `unknown size unit "acre"`,
+		"<memory unit='TiB'>99999999999</memory>":     "is too large",
+		"<memory>-1</memory>":                         "invalid size",
 		"<vcpu>1</vcpu>":                              "no memory",
-		"<memory unit='GiB'>1</memory><vcpu>0</vcpu>": "0 CPUs",
+		"<memory unit='GiB'>1</memory><vcpu>0</vcpu>": "0 vCPUs",
 	} {
 		if _, err := Parse([]byte("<domain>"+text+"</domain>"), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %v", text, err)
@@ -155,7 +155,7 @@ func TestDisksThatAreDifferent(t *testing.T) {
 	}
 	for devices, why := range map[string]string{
 		disk("vda", `<blockio logical_block_size="large"/>`):                           "logical_block_size",
-		`<disk><source file="/x"><slices><slice offset="1"/></slices></source></disk>`: "part of a file",
+		`<disk><source file="/x"><slices><slice offset="1"/></slices></source></disk>`: "slice of a file",
 	} {
 		if _, err := Parse([]byte(machine(devices)), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %v", devices, err)
@@ -179,8 +179,8 @@ func TestNetworkCards(t *testing.T) {
 		`<interface type="network">` + mac + `<source network="hospital" portgroup="patients" bridge="virbr0"/></interface>`: {Network: "hospital", Part: "patients"},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><vlan><tag id="42"/></vlan></interface>`:                  {Network: "lan", Part: "42"},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><link state="down"/></interface>`:                         {Network: "lan", Unplugged: true},
-		`<interface type="direct">` + mac + `<source dev="eno1" mode="bridge"/></interface>`:                                 {Network: "eno1", Apart: "it hangs on the host's interface directly (macvtap)"},
-		`<interface type="user">` + mac + `</interface>`:                                                                     {Network: "user", Apart: "it hangs on neither a bridge nor a network (user)"},
+		`<interface type="direct">` + mac + `<source dev="eno1" mode="bridge"/></interface>`:                                 {Network: "eno1", Apart: "it is attached directly to a host interface (macvtap)"},
+		`<interface type="user">` + mac + `</interface>`:                                                                     {Network: "user", Apart: "it is attached to neither a bridge nor a network (user)"},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><address type="pci" bus="0x02" slot="0x00"/></interface>`: {Network: "lan", Device: "enp2s0"},
 	} {
 		want.MAC = "52:54:00:10:20:30"
@@ -189,7 +189,7 @@ func TestNetworkCards(t *testing.T) {
 		}
 	}
 	d := parse(t, machine(`<interface type="bridge"><source bridge="ovs0"/><vlan trunk="yes"><tag id="42"/><tag id="47"/></vlan><virtualport type="openvswitch"/><teaming type="persistent"/></interface>`))
-	expect(t, d.Left, "network card 0: <vlan> 42, 47", `network card 0: <virtualport type="openvswitch">`, `network card 0: <teaming type="persistent">`)
+	expect(t, d.Left, "NIC 0: <vlan> 42, 47", `NIC 0: <virtualport type="openvswitch">`, `NIC 0: <teaming type="persistent">`)
 	if _, err := Parse([]byte(machine(`<interface type="bridge"/>`)), Options{}); !errors.Is(err, ErrDescription) {
 		t.Errorf("a card in the air: %v", err)
 	}
@@ -342,7 +342,7 @@ func TestDescriptionsFullOfDevices(t *testing.T) {
 		}),
 	} {
 		d := parse(t, text)
-		if last := d.Left[len(d.Left)-1]; last.What != fmt.Sprintf("%d more things", many-maxLeft) {
+		if last := d.Left[len(d.Left)-1]; last.What != fmt.Sprintf("%d more items", many-maxLeft) {
 			t.Errorf("%s: of %d devices %d are told, and %s", name, many, len(d.Left)-1, last.What)
 		}
 	}
@@ -352,7 +352,7 @@ func TestVMX(t *testing.T) {
 	d := parse(t, strings.ReplaceAll(string(read(t, "dictation.vmx")), "\n", "\r")) // as an old Macintosh ends its lines
 	left := d.Left
 	d.Left = nil
-	const copied = "copy its .vmdk files from VMware's datastore beside the description"
+	const copied = "copy its .vmdk files from the VMware datastore to the directory of the VM definition"
 	want := &Domain{Name: `Dictation "second floor"`, System: Linux, MemoryBytes: 3 << 30, CPUs: 4, Firmware: true, SecureBoot: true,
 		UUID: "20104d56-4030-6050-7080-90a0b0c0d0e0", SMBIOS: map[string]string{"serial": "VMware-56 4d 10 20 30 40 50 60-70 80 90 a0 b0 c0 d0 e0"},
 		Disks: []Disk{
@@ -361,14 +361,14 @@ func TestVMX(t *testing.T) {
 		},
 		Nets: []Net{
 			{MAC: "00:0c:29:10:20:30", Network: "Ward 3", Device: "ens192"},
-			{MAC: "00:50:56:10:20:31", Network: "nat", Apart: "VMware names no network for it, but how it is connected", Unplugged: true},
+			{MAC: "00:50:56:10:20:31", Network: "nat", Apart: "VMware specifies only a connection type for it, not a network", Unplugged: true},
 		},
 	}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
 	expect(t, left, "screen", "UEFI variables", "disk scsi0:0: scsi", "disk scsi0:1: scsi", "disk scsi0:1: independent-nonpersistent",
-		"sata0:0 /vmfs/volumes/store/tools.iso", "network card 0: vmxnet3", "serial0 (/dev/ttyS0)", "settings pedal.timeout")
+		"sata0:0 /vmfs/volumes/store/tools.iso", "NIC 0: vmxnet3", "serial0 (/dev/ttyS0)", "settings pedal.timeout")
 }
 
 func TestProxmox(t *testing.T) {
@@ -391,7 +391,7 @@ func TestProxmox(t *testing.T) {
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	expect(t, left, "screen", "UEFI variables", "cpu: host", "disk scsi0: scsi", "disk scsi1: scsi", "boot order", "network card 0: firewall=1", "network card 1: e1000", "settings parallel0")
+	expect(t, left, "screen", "UEFI variables", "cpu: host", "disk scsi0: scsi", "disk scsi1: scsi", "boot order", "NIC 0: firewall=1", "NIC 1: e1000", "settings parallel0")
 }
 
 // What the hardware clock shows, as each hypervisor says it, or takes it for granted.

@@ -14,9 +14,9 @@ func (d *Domain) readLibvirt(root *element) error {
 	root.skip("id", "title", "description", "metadata", "seclabel")
 	switch t := root.attr("type"); {
 	case oneOf(t, "lxc", "openvz", "vz") || root.child("os").child("type").text() == "exe":
-		return fmt.Errorf("%w: it describes a container, not a machine", ErrDescription)
+		return fmt.Errorf("%w: it describes a container, not a VM", ErrDescription)
 	case !oneOf(t, "kvm", "qemu", "hvf", ""):
-		d.leave("type="+strconv.Quote(t), "the machine comes from another hypervisor: what it expects of its devices may not be there")
+		d.leave("type="+strconv.Quote(t), "the VM comes from another hypervisor: device features that it expects may be missing")
 	}
 	d.Name = root.child("name").text()
 	for _, read := range []func(*element) error{d.libvirtMemory, d.libvirtCPUs, d.libvirtOS, d.libvirtDisks, d.libvirtInterfaces} {
@@ -33,35 +33,35 @@ func (d *Domain) readLibvirt(root *element) error {
 
 // libvirtReasons say of elements and attributes what their absence means, where that is more than that they are not there.
 var libvirtReasons = map[string]string{
-	"sysinfo":        "a guest reads nothing from its hypervisor but who it is",
-	"oemStrings":     "the guest does not find them: what systemd or cloud-init read there has to be on its disk",
-	"genid":          "the guest gets a VM generation ID of its own",
+	"sysinfo":        "a guest can read only its identity from the hypervisor",
+	"oemStrings":     "not passed to the guest: put this systemd or cloud-init data on its disk",
+	"genid":          "the guest gets a new VM generation ID",
 	"graphics":       plainScreen,
 	"video":          plainScreen,
-	"hostdev":        "no device of the host is handed to a guest, which could not be moved then",
-	"redirdev":       "no USB device is handed to a guest",
-	"filesystem":     "no folder of the host is shared with a guest: what the guest mounts from it is missing",
-	"backingStore":   "the image must stand alone: the import refuses it otherwise",
-	"encryption":     "the image must be readable as it is: the import refuses it otherwise",
-	"iotune":         "a guest's disk has no limit of its own",
-	"wwn":            "a guest's disk has a serial number alone",
-	"vendor":         "a guest's disk has a serial number alone",
-	"product":        "a guest's disk has a serial number alone",
-	"mirror":         "a copy of the disk is being made at home: let it end first",
+	"hostdev":        "device passthrough is not supported, because it prevents failover",
+	"redirdev":       "USB passthrough is not supported",
+	"filesystem":     "shared folders are not supported: the guest cannot mount this one",
+	"backingStore":   "the image must be self-contained, or the import fails",
+	"encryption":     "the image must be unencrypted, or the import fails",
+	"iotune":         "per-disk I/O limits are not supported",
+	"wwn":            "only a disk's serial number can be set",
+	"vendor":         "only a disk's serial number can be set",
+	"product":        "only a disk's serial number can be set",
+	"mirror":         "a block copy job is running on the source VM: wait for it to finish",
 	"filterref":      "set it on the host's bridge",
 	"bandwidth":      "set it on the host's bridge",
 	"port":           "set it on the host's bridge",
 	"portForward":    "set it on the host",
-	"iothreads":      "Pollux decides that itself",
-	"maxMemory":      "Pollux decides that itself",
-	"memoryBacking":  "Pollux decides that itself",
-	"resource":       "Pollux decides that itself",
-	"memtune":        "Pollux decides that itself",
-	"cputune":        "Pollux decides that itself",
-	"numatune":       "Pollux decides that itself",
-	"blkiotune":      "Pollux decides that itself",
-	"commandline":    "these are QEMU's own options: see what each is for",
-	"override":       "these are QEMU's own options: see what each is for",
+	"iothreads":      "managed automatically by Pollux",
+	"maxMemory":      "managed automatically by Pollux",
+	"memoryBacking":  "managed automatically by Pollux",
+	"resource":       "managed automatically by Pollux",
+	"memtune":        "managed automatically by Pollux",
+	"cputune":        "managed automatically by Pollux",
+	"numatune":       "managed automatically by Pollux",
+	"blkiotune":      "managed automatically by Pollux",
+	"commandline":    "QEMU-specific options: check whether the guest depends on them",
+	"override":       "QEMU-specific options: check whether the guest depends on them",
 	"launchSecurity": "the guest's memory is not encrypted",
 }
 
@@ -97,7 +97,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 	}
 	if sum := cells + modules; cells > 0 && sum != d.MemoryBytes {
 		if memory != nil {
-			d.leave("<memory>"+short(memory.text()), "its cells and modules have %d MiB together, which is what the machine has at home", sum>>20)
+			d.leave("<memory>"+short(memory.text()), "its NUMA cells and memory modules total %d MiB, which is the source VM's actual memory", sum>>20)
 		}
 		d.MemoryBytes = sum
 	}
@@ -107,7 +107,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 			return err
 		}
 		if size != d.MemoryBytes {
-			d.leave("<currentMemory>", "the guest gets all of its memory; take some back with `pollux guest balloon`")
+			d.leave("<currentMemory>", "the guest gets its full memory; reclaim some with `pollux guest balloon`")
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func libvirtCells(numa *element) (sum uint64, err error) {
 func libvirtSize(e *element) (uint64, error) {
 	n, err := strconv.ParseUint(e.text(), 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%w: a size of %q", ErrDescription, short(e.text()))
+		return 0, fmt.Errorf("%w: invalid size %q", ErrDescription, short(e.text()))
 	}
 	return libvirtUnits(n, e.attr("unit"))
 }
@@ -145,7 +145,7 @@ func libvirtUnits(n uint64, name string) (uint64, error) {
 		"mb": 1e6, "g": 1 << 30, "gib": 1 << 30, "gb": 1e9, "t": 1 << 40, "tib": 1 << 40, "tb": 1e12, "p": 1 << 50, "pib": 1 << 50, "pb": 1e15}
 	unit, ok := units[strings.ToLower(name)]
 	if !ok {
-		return 0, fmt.Errorf("%w: sizes in %q", ErrDescription, short(name))
+		return 0, fmt.Errorf("%w: unknown size unit %q", ErrDescription, short(name))
 	}
 	return quantity(n, unit)
 }
@@ -155,11 +155,11 @@ func (d *Domain) libvirtCPUs(root *element) error {
 		e.skip("placement", "cpuset")
 		n, err := strconv.Atoi(e.text())
 		if err != nil {
-			return fmt.Errorf("%w: <vcpu>%s</vcpu> is no number", ErrDescription, short(e.text()))
+			return fmt.Errorf("%w: <vcpu>%s</vcpu> is not a number", ErrDescription, short(e.text()))
 		}
 		d.CPUs = n
 		if c := e.attr("current"); c != "" && c != e.text() {
-			d.leave("<vcpu current="+strconv.Quote(c)+">", "CPUs are not added to a running guest: it gets all %d", n)
+			d.leave("<vcpu current="+strconv.Quote(c)+">", "vCPU hot-plug is not supported: the guest gets all %d", n)
 		}
 	}
 	root.skip("vcpus")
@@ -178,14 +178,14 @@ func (d *Domain) libvirtCPUs(root *element) error {
 		d.CPU = "pair"
 	default:
 		d.CPU = "pair"
-		d.leave(fmt.Sprintf("<cpu mode=%q> %s", mode, model.text()), "the guest gets what its hosts have in common (--cpu pair)")
+		d.leave(fmt.Sprintf("<cpu mode=%q> %s", mode, model.text()), "the guest gets the CPU features common to its hosts (--cpu pair)")
 	}
 	if t := e.child("topology"); t != nil {
 		threads, sockets, dies, clusters := t.attr("threads"), t.attr("sockets"), t.attr("dies"), t.attr("clusters")
 		t.attr("cores")
 		for _, n := range []string{threads, sockets, dies, clusters} {
 			if n != "1" && n != "" {
-				d.leave("<cpu>: <topology>", "the guest sees one socket with a core for each CPU")
+				d.leave("<cpu>: <topology>", "the guest sees one socket with one core per vCPU")
 				break
 			}
 		}
@@ -195,10 +195,10 @@ func (d *Domain) libvirtCPUs(root *element) error {
 }
 
 const (
-	utcClock  = "the guest's hardware clock shows UTC"
-	zoneClock = "the guest's hardware clock shows its host's local time: set this time zone on each host (timedatectl set-timezone)"
-	wholeCPU  = "taken as --cpu host: the twin must have all features of the host on which the guest starts; --cpu pair takes what both have"
-	nested    = "a guest can't run virtual machines of its own: what builds on that (Hyper-V, Credential Guard, WSL 2) does not start"
+	utcClock  = "the guest's hardware clock uses UTC"
+	zoneClock = "the guest's hardware clock uses the host's local time: set this time zone on each host (timedatectl set-timezone)"
+	wholeCPU  = "imported as --cpu host: the replica's host needs all CPU features of the host where the guest starts; --cpu pair uses the common features"
+	nested    = "nested virtualization is not supported: Hyper-V, Credential Guard and WSL 2 will not start"
 )
 
 // libvirtFeatures tells of single features of the processor, all in one.
@@ -214,7 +214,7 @@ func (d *Domain) libvirtFeatures(features []*element) {
 		d.leave("<cpu>: virtualization", "%s", nested)
 	}
 	if len(names) > 0 {
-		d.leave("<cpu>: <feature> "+strings.Join(names, ", "), "the guest gets what its hosts have in common")
+		d.leave("<cpu>: <feature> "+strings.Join(names, ", "), "the guest gets the CPU features common to its hosts")
 	}
 }
 
@@ -224,7 +224,7 @@ var x86 = []string{"", "x86_64", "amd64", "x86", "i686", "i586", "i486", "i386"}
 // checkArch refuses machines whose programs no guest can run.
 func checkArch(arch string) error {
 	if !oneOf(arch, x86...) {
-		return fmt.Errorf("%w: the machine has a processor of the architecture %q, and guests run on x86-64 alone", ErrDescription, short(arch))
+		return fmt.Errorf("%w: unsupported architecture %q: guests must be x86-64", ErrDescription, short(arch))
 	}
 	return nil
 }
@@ -247,8 +247,7 @@ func (d *Domain) libvirtOS(root *element) error {
 	if n := e.child("nvram"); n != nil {
 		n.skip("template", "templateFormat", "format", "type", "source")
 		if n.text() != "" {
-			d.leave("<nvram>"+n.text(), "the guest begins with empty UEFI variables: its disk is found through EFI/BOOT/BOOTX64.EFI. "+
-				"Where there is none, put this file into the guest's directory as vars.raw before it starts")
+			d.leave("<nvram>"+n.text(), "the guest starts with empty UEFI variables and boots EFI/BOOT/BOOTX64.EFI. If that is missing, copy this file to the guest's directory as vars.raw before starting it")
 		}
 	}
 	if k := e.child("kernel").text(); k != "" {
@@ -269,7 +268,7 @@ func (d *Domain) libvirtOS(root *element) error {
 // libvirtHabits reads what the machine does when something happens to it, and how it tells the time.
 func (d *Domain) libvirtHabits(root *element) {
 	if is := root.child("on_reboot").text(); !oneOf(is, "restart", "") {
-		d.leave("<on_reboot>"+is, "a guest that resets boots again")
+		d.leave("<on_reboot>"+is, "a reset always reboots the guest")
 	}
 	if is := root.child("on_poweroff").text(); is == "restart" {
 		d.OnPoweroff = is
@@ -279,7 +278,7 @@ func (d *Domain) libvirtHabits(root *element) {
 	crash := root.child("on_crash").text()
 	d.OnPanic = map[string]string{"restart": "restart", "destroy": "stop", "preserve": "keep", "coredump-destroy": "keep", "coredump-restart": "restart"}[crash]
 	if strings.HasPrefix(crash, "coredump") {
-		d.leave("<on_crash>"+crash, "no dump is written by itself; with --on-panic keep, `pollux guest dump` writes one")
+		d.leave("<on_crash>"+crash, "no dump is written automatically; use --on-panic keep and `pollux guest dump`")
 	}
 	clock := root.child("clock")
 	clock.skip("timer", "start")
@@ -290,7 +289,7 @@ func (d *Domain) libvirtHabits(root *element) {
 	power := root.child("pm")
 	for _, name := range []string{"suspend-to-mem", "suspend-to-disk"} {
 		if s := power.child(name); s.attr("enabled") == "yes" {
-			d.leave("<pm>: <"+name+">", "a guest does not sleep: it would miss its replica")
+			d.leave("<pm>: <"+name+">", "sleep states are not supported with replication")
 		}
 	}
 }
@@ -308,7 +307,7 @@ func (d *Domain) libvirtClock(offset, adjustment, basis, zone string) {
 		d.LocalTime = basis == "localtime"
 		seconds, err := strconv.ParseInt(cmp.Or(adjustment, "0"), 10, 32)
 		if err != nil {
-			d.leave("<clock adjustment="+strconv.Quote(adjustment)+">", "it is no number of seconds: the clock is not adjusted")
+			d.leave("<clock adjustment="+strconv.Quote(adjustment)+">", "not a number of seconds: the clock is not adjusted")
 		}
 		d.ClockOffset = int32(seconds)
 	default:

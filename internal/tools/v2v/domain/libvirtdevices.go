@@ -46,9 +46,9 @@ func (d *Domain) libvirtDevices(devices *element) {
 		source, port := e.child("source"), e.child("target").attr("port")
 		switch kind := e.attr("type"); {
 		case !oneOf(kind, "", "pty", "stdio", "vc", "null", "file", "spicevmc"):
-			d.leave(strings.TrimSpace(e.title()+" "+source.attr("path")+source.attr("host")), "what hangs on this port at home does not hang on the guest's: it has one serial port, its console")
+			d.leave(strings.TrimSpace(e.title()+" "+source.attr("path")+source.attr("host")), "the device on this port is not imported: the guest's only serial port is its console")
 		case e.name == "serial" && !oneOf(port, "", "0"):
-			d.leave("<serial> port "+port, "the guest has one serial port, its console")
+			d.leave("<serial> port "+port, "the guest's only serial port is its console")
 		}
 		e.pass()
 	}
@@ -60,7 +60,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	var disks []*element
 	for _, e := range root.child("devices").all("disk") {
 		if kind := e.attr("device"); !oneOf(kind, "disk", "", "lun") {
-			d.leave(e.title(), "only disks are taken over")
+			d.leave(e.title(), "only disks are imported")
 			e.pass()
 			continue
 		}
@@ -94,7 +94,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	}
 	for _, e := range root.child("devices").all("interface") {
 		if n, err := strconv.Atoi(e.child("boot").attr("order")); err == nil && (boots < 0 || n < first) {
-			d.leave("boot order", "the machine tries the network first; the guest boots from its disks")
+			d.leave("boot order", "the source VM tries network boot first; the guest boots from its disks")
 			break
 		}
 	}
@@ -116,7 +116,7 @@ func (d *Domain) bootFirst() {
 	if i > 0 {
 		boot := d.Disks[i]
 		d.Disks = slices.Insert(slices.Delete(d.Disks, i, i+1), 0, boot)
-		d.leave("boot order", "the machine boots from %s, which becomes the guest's first disk", boot.Name)
+		d.leave("boot order", "the source VM boots from %s, which becomes the guest's first disk", boot.Name)
 	}
 }
 
@@ -138,7 +138,7 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 		return k, err
 	}
 	if len(k.Serial) > maxSerial {
-		d.leave(where+"<serial>"+k.Serial, "a serial number has at most %d characters", maxSerial)
+		d.leave(where+"<serial>"+k.Serial, "a serial number is limited to %d characters", maxSerial)
 		k.Serial = ""
 	}
 	if b := target.attr("bus"); !oneOf(b, "virtio", "") {
@@ -176,8 +176,8 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 
 const (
 	maxSerial   = 20
-	keepsWrites = "what the guest writes stays from now on: at home the disk is as before after each start"
-	shared      = "other machines use this disk, too: the guest gets a copy of its own, and what either writes the other does not see"
+	keepsWrites = "writes become persistent: the source VM resets this disk at each start"
+	shared      = "this disk is shared with other VMs: the guest gets an independent copy, and writes are no longer shared"
 )
 
 // libvirtSource reads where a disk's image is.
@@ -187,7 +187,7 @@ func (d *Domain) libvirtSource(k *Disk, where string, e *element) error {
 		k.Source = e.attr("dev")
 	}
 	if slices := e.child("slices"); slices != nil {
-		return fmt.Errorf("%w: %sits image is a part of a file (<slices>): copy that part into a file of its own, and name it in <source>", ErrDescription, where)
+		return fmt.Errorf("%w: %sits image is a slice of a file (<slices>): copy the slice to a separate file, and specify it in <source>", ErrDescription, where)
 	}
 	if k.Source != "" {
 		return nil
@@ -195,11 +195,11 @@ func (d *Domain) libvirtSource(k *Disk, where string, e *element) error {
 	pool, volume, protocol, name := e.attr("pool"), e.attr("volume"), e.attr("protocol"), e.attr("name")
 	switch {
 	case volume != "":
-		k.Elsewhere = fmt.Sprintf("it is the volume %q of the pool %q: `virsh vol-path --pool POOL VOLUME` tells where that is", short(volume), short(pool))
+		k.Elsewhere = fmt.Sprintf("it is volume %q in pool %q: find its path with `virsh vol-path --pool POOL VOLUME`", short(volume), short(pool))
 	case protocol != "":
-		k.Elsewhere = fmt.Sprintf("it is %q, which is read over the network (%s): copy it into a file there (qemu-img convert)", short(name), short(protocol))
+		k.Elsewhere = fmt.Sprintf("it is the network disk %q (%s): copy it to a file on the source system (qemu-img convert)", short(name), short(protocol))
 	default:
-		k.Elsewhere = "it is neither in a file nor on a block device: copy it into a file there"
+		k.Elsewhere = "it is neither a file nor a block device: copy it to a file on the source system"
 	}
 	e.pass()
 	return nil
@@ -216,7 +216,7 @@ func (d *Domain) libvirtInterfaces(root *element) error {
 
 func (d *Domain) libvirtInterface(e *element, number int) error {
 	e.skip("alias", "target", "boot", "rom", "guest", "managed", "trustGuestRxFilters", "tune", "coalesce", "script", "downscript", "backend")
-	where := fmt.Sprintf("network card %d: ", number)
+	where := fmt.Sprintf("NIC %d: ", number)
 	s, driver, model, mac := e.child("source"), e.child("driver"), e.child("model"), e.child("mac")
 	s.skip("portid", "index")
 	mac.skip("type", "check", "currentAddress")
@@ -228,14 +228,14 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 		n.Network = s.attr("network")
 		s.attr("bridge") // what a running machine's network is on its host
 	case "direct":
-		n.Network, n.Apart = s.attr("dev"), "it hangs on the host's interface directly (macvtap)"
+		n.Network, n.Apart = s.attr("dev"), "it is attached directly to a host interface (macvtap)"
 		s.attr("mode")
 	default:
-		n.Network, n.Apart = kind, fmt.Sprintf("it hangs on neither a bridge nor a network (%s)", short(kind))
+		n.Network, n.Apart = kind, fmt.Sprintf("it is attached to neither a bridge nor a network (%s)", short(kind))
 		s.pass()
 	}
 	if n.Network == "" {
-		return fmt.Errorf("%w: network card %d hangs on nothing", ErrDescription, number)
+		return fmt.Errorf("%w: NIC %d is not attached to a network", ErrDescription, number)
 	}
 	if err := d.libvirtVLAN(&n, where, e.child("vlan")); err != nil {
 		return err
@@ -243,7 +243,7 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 	if q := driver.attr("queues"); q != "" {
 		v, err := strconv.Atoi(q)
 		if err != nil || v < 0 {
-			return fmt.Errorf("%w: network card %d has %q queues", ErrDescription, number, short(q))
+			return fmt.Errorf("%w: NIC %d has %q queues", ErrDescription, number, short(q))
 		}
 		n.Queues = v
 	}
@@ -251,7 +251,7 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 	if m := e.child("mtu").attr("size"); m != "" {
 		v, err := strconv.Atoi(m)
 		if err != nil || v < 0 {
-			return fmt.Errorf("%w: network card %d has an MTU of %q", ErrDescription, number, short(m))
+			return fmt.Errorf("%w: NIC %d has an MTU of %q", ErrDescription, number, short(m))
 		}
 		n.MTU = v
 	}
@@ -259,7 +259,7 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 		d.differs(where+"model "+strconv.Quote(m), netDriver)
 	}
 	if v := e.child("virtualport"); v != nil {
-		d.leave(where+v.title(), "the guest's card is a port of a Linux bridge, and not of such a switch")
+		d.leave(where+v.title(), "the guest's NIC is attached to a Linux bridge instead of this virtual switch")
 		v.pass()
 	}
 	d.Nets = append(d.Nets, n)
@@ -273,7 +273,7 @@ func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	for _, t := range e.all("tag") {
 		id := t.attr("id")
 		if v, err := strconv.ParseUint(id, 0, 12); err != nil || v == 0 {
-			return fmt.Errorf("%w: %sa VLAN %q", ErrDescription, where, short(id))
+			return fmt.Errorf("%w: %sinvalid VLAN %q", ErrDescription, where, short(id))
 		}
 		t.attr("nativeMode")
 		tags = append(tags, id)

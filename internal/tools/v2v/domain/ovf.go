@@ -92,7 +92,7 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 	for _, other := range all {
 		if other != system {
 			other.pass()
-			d.leave("machine "+strconv.Quote(systemName(other)), "each machine is imported for itself")
+			d.leave("VM "+strconv.Quote(systemName(other)), "each VM is imported separately")
 		}
 	}
 	d.Name = cmp.Or(system.child("Name").text(), system.attr("id"))
@@ -147,10 +147,10 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 }
 
 var ovfReasons = map[string]string{
-	"Disk":           "no device of the machine is this disk",
-	"File":           "no disk of the machine is in this file",
+	"Disk":           "this disk is not attached to the VM",
+	"File":           "no disk of the VM uses this file",
 	"StartupSection": "see `pollux guest start-after`",
-	"parentRef":      "the image must stand alone: the import refuses it otherwise",
+	"parentRef":      "the image must be self-contained, or the import fails",
 }
 
 // system reads which operating system the machine has, and refuses those for other processors than a guest has.
@@ -183,7 +183,7 @@ func (o *ovf) readProperties(part *element) {
 	}
 }
 
-const noChoices = "the guest can't read such choices from its hypervisor: configure it inside, or with the hypervisor at home"
+const noChoices = "these settings are not passed to the guest: configure them inside the guest, or on the source hypervisor"
 
 // configuration finds the size of the machine that is meant, where a description offers several, and names the others.
 func (o *ovf) configuration(root *element, wanted string) (string, error) {
@@ -200,11 +200,11 @@ func (o *ovf) configuration(root *element, wanted string) (string, error) {
 		}
 	}
 	if wanted != "" && !slices.Contains(names, wanted) {
-		return "", fmt.Errorf("%w: it offers no configuration %q, but %s", ErrDescription, wanted, short(fmt.Sprintf("%q", names)))
+		return "", fmt.Errorf("%w: configuration %q not found; available: %s", ErrDescription, wanted, short(fmt.Sprintf("%q", names)))
 	}
 	for _, n := range names {
 		if n != chosen {
-			o.leave("configuration "+strconv.Quote(n), "the guest gets the configuration %q; --configuration takes another", short(chosen))
+			o.leave("configuration "+strconv.Quote(n), "the configuration %q is used; select another with --configuration", short(chosen))
 		}
 	}
 	return chosen, nil
@@ -267,7 +267,7 @@ func ovfUnit(s string) (uint64, error) {
 		}
 	}
 	if !ok {
-		return 0, fmt.Errorf("%w: sizes in %q", ErrDescription, short(s))
+		return 0, fmt.Errorf("%w: unknown size unit %q", ErrDescription, short(s))
 	}
 	return unit, nil
 }
@@ -287,7 +287,7 @@ func (o *ovf) capacity(k *element) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil {
-		return 0, fmt.Errorf("%w: the disk %q has the capacity %q", ErrDescription, short(k.attr("diskId")), short(k.attr("capacity")))
+		return 0, fmt.Errorf("%w: disk %q has the invalid capacity %q", ErrDescription, short(k.attr("diskId")), short(k.attr("capacity")))
 	}
 	return quantity(n, unit)
 }

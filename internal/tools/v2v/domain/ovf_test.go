@@ -134,7 +134,7 @@ func TestOVFDisksOfOthers(t *testing.T) {
 		"the file's id":    {other("17", "HostResource", "f2"), Disk{Source: "two.vmdk", SizeBytes: 8 << 20}},
 		"an escaped id":    {other("17", "HostResource", "ovf:/disk/%64%31"), Disk{Source: "one.vmdk", SizeBytes: 4 << 20}},
 		"a new one":        {strings.Replace(other("17", "VirtualQuantity", "2", "AllocationUnits", "byte * 2^30"), ">d2<", ">9<", 1), Disk{SizeBytes: 2 << 30}},
-		"one on a website": {other("17", "HostResource", "ovf:/file/f4"), Disk{Source: "four .img", Elsewhere: "download it from https://example.org/four%20.img into the folder of the description"}},
+		"one on a website": {other("17", "HostResource", "ovf:/file/f4"), Disk{Source: "four .img", Elsewhere: "download it from https://example.org/four%20.img to the directory of the VM definition"}},
 	} {
 		text := strings.Replace(envelope("", "", gibibyte+c.item), "</References>", `<File ovf:id="f3" ovf:href="three%20.img"/><File ovf:id="f4" ovf:href="https://example.org/four%20.img"/></References>`, 1)
 		c.want.Name, c.want.Packed = "disk", c.want.Source != ""
@@ -202,15 +202,15 @@ func TestOVFCollections(t *testing.T) {
 	if _, err := Parse([]byte(several), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), `["m" "n"]`) {
 		t.Errorf("two in a collection: %v", err)
 	}
-	if d, err := Parse([]byte(several), Options{Machine: "n"}); err != nil || d.Name != "n" || about(d, `machine "m"`) == "" {
+	if d, err := Parse([]byte(several), Options{Machine: "n"}); err != nil || d.Name != "n" || about(d, `VM "m"`) == "" {
 		t.Errorf("the second one: %+v, %v", d, err)
 	}
 	// Machines of one name are told apart by their ids.
 	alike := strings.ReplaceAll(several, "<VirtualHardwareSection>", "<Name>records</Name><VirtualHardwareSection>")
-	if _, err := Parse([]byte(alike), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), `--machine which of them: ["m" "n"]`) {
+	if _, err := Parse([]byte(alike), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), `select one with --machine: ["m" "n"]`) {
 		t.Errorf("two of one name: %v", err)
 	}
-	if d, err := Parse([]byte(alike), Options{Machine: "n"}); err != nil || d.Name != "records" || about(d, `machine "m"`) == "" {
+	if d, err := Parse([]byte(alike), Options{Machine: "n"}); err != nil || d.Name != "records" || about(d, `VM "m"`) == "" {
 		t.Errorf("the second one of that name: %+v, %v", d, err)
 	}
 }

@@ -67,17 +67,17 @@ func (o *ovf) disk(i *element, name string) error {
 		}
 		disk.Boots = disk.Boots || oneOf(k.attr("boot"), "true")
 		if parent := k.attr("parentRef"); parent != "" {
-			return fmt.Errorf("%w: %q holds only what differs from the disk %q: export the machine without its snapshots", ErrDescription, short(name), short(parent))
+			return fmt.Errorf("%w: %q is a delta of the disk %q: export the VM without snapshots", ErrDescription, short(name), short(parent))
 		}
 	case strings.Contains(ref, "/file/"):
 		file = lastOf(ref)
 	case ref == "":
 		if disk.SizeBytes = sizeOf(i); disk.SizeBytes == 0 {
-			o.leave("disk "+name, "the description says neither which image it has nor how large it is: add a disk with `pollux guest create`, if the machine has one there")
+			o.leave("disk "+name, "the definition specifies neither an image nor a size: if the VM has this disk, add it with `pollux guest create`")
 			return nil
 		}
 	default:
-		return fmt.Errorf("%w: %q is the disk %q, of which nothing is said", ErrDescription, short(name), short(ref))
+		return fmt.Errorf("%w: %q refers to the undefined disk %q", ErrDescription, short(name), short(ref))
 	}
 	if err := o.image(&disk, file); err != nil {
 		return err
@@ -109,12 +109,12 @@ func (o *ovf) image(disk *Disk, id string) error {
 	}
 	f := o.files[id]
 	if disk.Source = f.attr("href"); disk.Source == "" {
-		return fmt.Errorf("%w: %q is the file %q, of which nothing is said", ErrDescription, short(disk.Name), short(id))
+		return fmt.Errorf("%w: %q refers to the undefined file %q", ErrDescription, short(disk.Name), short(id))
 	}
 	f.asked, disk.Packed = true, true
 	if u, err := url.Parse(disk.Source); err == nil && u.Host != "" && oneOf(u.Scheme, "http", "https", "ftp") {
 		disk.Source = path.Base(u.Path)
-		disk.Elsewhere = "download it from " + short(u.Redacted()) + " into the folder of the description"
+		disk.Elsewhere = "download it from " + short(u.Redacted()) + " to the directory of the VM definition"
 	}
 	return nil
 }

@@ -27,15 +27,15 @@ var ovfSilent = []string{"7", "8", "9", "13"}
 
 // ovfDevices are the resource types that a guest has nothing for.
 var ovfDevices = map[string]string{
-	"14": "a guest has no floppy drive", "15": "--cdrom gives the guest a drive", "16": "--cdrom gives the guest a drive", "21": "the guest has one serial port, its console",
-	"22": "a guest has no parallel port", "23": usbDevice.Windows, "24": plainScreen,
-	"35": "a guest has no sound",
+	"14": "floppy drives are not supported", "15": "use --cdrom to add a drive", "16": "use --cdrom to add a drive", "21": "the guest's only serial port is its console",
+	"22": "parallel ports are not supported", "23": usbDevice.Windows, "24": plainScreen,
+	"35": "sound is not supported",
 }
 
 func (o *ovf) hardware(h *element, configuration string) error {
 	h.skip("System")
 	if t := h.attr("transport"); t != "" {
-		o.leave("transport="+strconv.Quote(t), "the guest can't read an installation's choices from its hypervisor")
+		o.leave("transport="+strconv.Quote(t), "deployment settings are not passed to the guest")
 	}
 	chosen := items(h, configuration)
 	for _, i := range chosen { // before the disks that hang on them
@@ -67,7 +67,7 @@ func (o *ovf) item(i *element) error {
 		err = o.memory(i, name)
 	case o.isDisk(i, kind):
 		if !oneOf(kind, ovfDisks...) { // such as a module of persistent memory
-			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk of the archive: the guest sees it as a further virtio disk")
+			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional virtio disk")
 		}
 		err = o.disk(i, name)
 	case kind == ovfEthernet:
@@ -92,7 +92,7 @@ func (o *ovf) item(i *element) error {
 func count(i *element, name string) (uint64, error) {
 	n, err := strconv.ParseUint(i.child("VirtualQuantity").text(), 10, 63)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %q has the quantity %q", ErrDescription, short(name), short(i.child("VirtualQuantity").text()))
+		return 0, fmt.Errorf("%w: %q has the invalid quantity %q", ErrDescription, short(name), short(i.child("VirtualQuantity").text()))
 	}
 	return n, nil
 }
@@ -123,9 +123,9 @@ func (o *ovf) memory(i *element, name string) error {
 		}
 	case n < 1<<20:
 		unit = 1 << 20
-		o.leave(strconv.Quote(name), "it has no unit: %d are taken for MiB", n)
+		o.leave(strconv.Quote(name), "no unit specified: assuming %d MiB", n)
 	case n < 64<<20:
-		return fmt.Errorf("%w: %q: %d of no unit are too many MiB and too few bytes for a machine: write <rasd:AllocationUnits> into it, such as byte * 2^20", ErrDescription, short(name), n)
+		return fmt.Errorf("%w: %q: %d has no unit, and is implausible as MiB or as bytes: add <rasd:AllocationUnits>, such as byte * 2^20", ErrDescription, short(name), n)
 	}
 	o.MemoryBytes, err = quantity(n, unit)
 	return err
@@ -142,10 +142,10 @@ func (o *ovf) ethernet(i *element, model string) {
 	i.child("Connection").skip("ipAddress", "ipAddressingMode", "primaryNetworkConnection")
 	i.skip("Linked")
 	if n.Network == "" {
-		n.Network, n.Apart = fmt.Sprintf("card%d", len(o.Nets)), "the description names no network for it"
+		n.Network, n.Apart = fmt.Sprintf("card%d", len(o.Nets)), "the definition specifies no network for it"
 	}
 	if !oneOf(model, "virtio", "3", "") { // oVirt's number for virtio
-		o.differs(fmt.Sprintf("network card %d: %s", len(o.Nets), model), netDriver)
+		o.differs(fmt.Sprintf("NIC %d: %s", len(o.Nets), model), netDriver)
 	}
 	o.Nets = append(o.Nets, n)
 }
@@ -170,7 +170,7 @@ func (o *ovf) settings(h *element) {
 		}
 	}
 	if len(names) > 0 {
-		o.leave("settings of VMware's: "+strings.Join(names, ", "), unknown)
+		o.leave("VMware settings: "+strings.Join(names, ", "), unknown)
 	}
 }
 
@@ -242,7 +242,7 @@ func (o *ovf) oVirt(system *element) {
 		}
 	}
 	if oneOf(system.child("IsStateless").text(), "true") {
-		o.leave("<IsStateless>", "what the guest writes stays from now on: at home its disks are as before after each start")
+		o.leave("<IsStateless>", "writes become persistent: the source VM resets its disks at each start")
 	}
 	if system.child("TemplateId") == nil {
 		return

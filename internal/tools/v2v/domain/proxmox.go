@@ -44,7 +44,7 @@ func (d *Domain) readProxmox(text []byte) error {
 		}
 		n, err := strconv.ParseUint(first, 10, 32)
 		if err != nil {
-			return fmt.Errorf("%w: %s: %q is no number", ErrDescription, key, short(first))
+			return fmt.Errorf("%w: %s: %q is not a number", ErrDescription, key, short(first))
 		}
 		numbers[key] = n
 	}
@@ -64,7 +64,7 @@ func (d *Domain) readProxmox(text []byte) error {
 		d.SecureBoot = oneOf(o["pre-enrolled-keys"], "1", "yes", "on", "true")
 	}
 	if s.get("lock") == "suspended" || s.get("vmstate") != "" {
-		d.leave("suspended machine", asleep)
+		d.leave("suspended VM", asleep)
 	}
 	for _, name := range devices(s, "usb", "hostpci") {
 		first, o := options(s.get(name))
@@ -122,10 +122,10 @@ func (d *Domain) proxmoxDisks(s *settings) {
 		k := Disk{Name: name, Source: volume, Serial: o["serial"], ReadOnly: o["ro"] == "1", Boots: name == boot}
 		if storage, path, ok := strings.Cut(volume, ":"); ok {
 			k.Source = path[strings.LastIndex(path, "/")+1:]
-			k.Elsewhere = fmt.Sprintf("it is a volume of Proxmox's storage %q: `pvesm path VOLUME` tells there where it is; copy it beside the description", short(storage))
+			k.Elsewhere = fmt.Sprintf("it is a volume in the Proxmox storage %q: locate it with `pvesm path VOLUME`, and copy it to the directory of the VM definition", short(storage))
 		}
 		if len(k.Serial) > maxSerial {
-			d.leave("disk "+name+": serial="+k.Serial, "a serial number has at most %d characters", maxSerial)
+			d.leave("disk "+name+": serial="+k.Serial, "a serial number is limited to %d characters", maxSerial)
 			k.Serial = ""
 		}
 		if !strings.HasPrefix(name, "virtio") {
@@ -151,7 +151,7 @@ func proxmoxName(device, machine string) string {
 func (d *Domain) proxmoxNet(text, device string) error {
 	_, o := options(text)
 	n := Net{Device: device, Network: o["bridge"], Part: o["tag"], Unplugged: o["link_down"] == "1"}
-	where := fmt.Sprintf("network card %d: ", len(d.Nets))
+	where := fmt.Sprintf("NIC %d: ", len(d.Nets))
 	for _, model := range []string{"virtio", "e1000", "e1000e", "rtl8139", "vmxnet3", "model"} {
 		if mac, ok := o[model]; ok && model != "model" {
 			n.MAC = address(mac)
@@ -177,7 +177,7 @@ func (d *Domain) proxmoxNet(text, device string) error {
 		n.MTU = 0
 	}
 	if n.Network == "" {
-		n.Network, n.Apart = "user", "it hangs on no bridge"
+		n.Network, n.Apart = "user", "it is not attached to a bridge"
 	}
 	for _, host := range []string{"firewall", "rate", "trunks"} {
 		if v := o[host]; v != "" && v != "0" {

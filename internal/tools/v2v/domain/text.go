@@ -27,7 +27,7 @@ func decode(b []byte) (text []byte, guessed string, err error) {
 	case label != nil:
 		name = string(label[1])
 		if from, err = htmlindex.Get(name); err != nil {
-			return nil, "", fmt.Errorf("%w: it is written in %q, which is not known here: save it as UTF-8", ErrDescription, name)
+			return nil, "", fmt.Errorf("%w: unsupported encoding %q: save it as UTF-8", ErrDescription, name)
 		}
 		if standard, _ := htmlindex.Name(from); strings.HasPrefix(standard, "utf-") {
 			from = nil // which it is not
@@ -35,7 +35,7 @@ func decode(b []byte) (text []byte, guessed string, err error) {
 	}
 	if from != nil {
 		if b, err = from.NewDecoder().Bytes(b); err != nil {
-			return nil, "", fmt.Errorf("%w: it can't be read as %s: %w", ErrDescription, name, err)
+			return nil, "", fmt.Errorf("%w: cannot decode it as %s: %w", ErrDescription, name, err)
 		}
 	}
 	if !utf8.Valid(b) {

@@ -26,5 +26,5 @@ func (d *Domain) libvirtSecureBoot(os *element) {
 // newTPM notes that the machine has a TPM, which the description calls so.
 func (d *Domain) newTPM(name string) {
 	d.TPM = true
-	d.leave(name, "the guest gets a new, empty TPM: suspend BitLocker before the machine moves, or have its recovery key at hand")
+	d.leave(name, "the guest gets a new, empty TPM: suspend BitLocker before migrating, or have the recovery key ready")
 }

@@ -46,7 +46,7 @@ func (d *Domain) readVMX(text []byte) error {
 	d.runs(os)
 	d.LocalTime = d.System == Windows
 	if s.has("encryption.data") && !s.has("memSize") {
-		return fmt.Errorf("%w: the machine is encrypted: decrypt it with VMware (Settings, Options, Access Control)", ErrDescription)
+		return fmt.Errorf("%w: the VM is encrypted: decrypt it in VMware (Settings, Options, Access Control)", ErrDescription)
 	}
 	if strings.HasPrefix(os, "arm") || strings.Contains(os, "arm64") {
 		return checkArch("arm64")
@@ -63,7 +63,7 @@ func (d *Domain) readVMX(text []byte) error {
 		if text := s.get(n.key); text != "" {
 			var err error
 			if v, err = strconv.ParseUint(text, 10, 63); err != nil {
-				return fmt.Errorf("%w: %s = %q is no number", ErrDescription, n.key, short(text))
+				return fmt.Errorf("%w: %s = %q is not a number", ErrDescription, n.key, short(text))
 			}
 		}
 		n.set(v)
@@ -110,7 +110,7 @@ func (d *Domain) vmxHabits(s *settings) {
 		d.newTPM("TPM")
 	}
 	if s.get("checkpoint.vmState") != "" {
-		d.leave("suspended machine", asleep)
+		d.leave("suspended VM", asleep)
 	}
 	for _, key := range []string{"userdata", "metadata", "vendordata", "ovfEnv"} {
 		if s.get("guestinfo."+key) != "" {
@@ -153,7 +153,7 @@ func usbName(text string) string {
 	return text
 }
 
-const asleep = "it was not shut down: what it had in memory is lost, and its disks are as after a power failure. Resume it at home, and shut it down"
+const asleep = "it was not shut down: its memory is lost, and its disks are only crash-consistent. Resume the source VM and shut it down"
 
 func (d *Domain) vmxDisk(s *settings, name string) {
 	defer s.skipDevice(name)
@@ -168,9 +168,9 @@ func (d *Domain) vmxDisk(s *settings, name string) {
 	}
 	k := Disk{Name: name, Source: file, Format: "vmdk", Boots: s.get("bios.hddOrder") == name}
 	if k.Source == "" {
-		k.Elsewhere = "the description names no file for it"
+		k.Elsewhere = "the definition specifies no file for it"
 	} else {
-		k.Elsewhere = "copy its .vmdk files from VMware's datastore beside the description"
+		k.Elsewhere = "copy its .vmdk files from the VMware datastore to the directory of the VM definition"
 	}
 	where := "disk " + name + ": "
 	d.differs(where+strings.TrimRight(name, "0123456789:"), diskDriver)
@@ -196,7 +196,7 @@ func (d *Domain) vmxNet(s *settings, name string) {
 		n.Network = s.get(name + ".dvs.portgroupId")
 	}
 	if n.Network == "" {
-		n.Network, n.Apart = s.get(name+".connectionType"), "VMware names no network for it, but how it is connected"
+		n.Network, n.Apart = s.get(name+".connectionType"), "VMware specifies only a connection type for it, not a network"
 	}
 	if n.Network == "" {
 		n.Network = "bridged" // what VMware takes where nothing is said
@@ -205,7 +205,7 @@ func (d *Domain) vmxNet(s *settings, name string) {
 		n.Device = fmt.Sprintf("ens%d", slot)
 	}
 	if model := s.get(name + ".virtualDev"); model != "" {
-		d.differs(fmt.Sprintf("network card %d: %s", len(d.Nets), model), netDriver)
+		d.differs(fmt.Sprintf("NIC %d: %s", len(d.Nets), model), netDriver)
 	}
 	d.Nets = append(d.Nets, n)
 }

@@ -62,7 +62,7 @@ func (m *Medium) show(disk io.ReaderAt, p diskimage.Partition) *part {
 func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("put the drivers in: %w", err)
+			err = fmt.Errorf("inject drivers: %w", err)
 		}
 	}()
 	table, err := diskimage.Partitions(disk)
@@ -70,11 +70,11 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 		return nil, err
 	}
 	if len(table) > maxPartitions {
-		return nil, fmt.Errorf("the disk has %d partitions, and %d are looked at", len(table), maxPartitions)
+		return nil, fmt.Errorf("the disk has %d partitions; the limit is %d", len(table), maxPartitions)
 	}
 	for _, p := range table {
 		if p.At > disk.Size()-p.Size {
-			return nil, fmt.Errorf("partition %d goes beyond the end of the disk: the image may have been cut off on its way", p.Number)
+			return nil, fmt.Errorf("partition %d extends beyond the end of the disk: the image may be truncated", p.Number)
 		}
 	}
 	c := &Change{}
@@ -91,7 +91,7 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 		return nil, err
 	}
 	for _, why := range others {
-		c.tell("left as it is", "%s", why)
+		c.tell("not modified", "%s", why)
 	}
 	return c, nil
 }
@@ -104,7 +104,7 @@ func (m *Medium) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 			found[i].hide()
 		}
 	}()
-	advice := "Name the disk that Windows starts from. Logical partitions are not looked into"
+	advice := "Specify the Windows boot disk. Logical partitions are not searched"
 	for _, p := range table {
 		var name [8]byte // of the file system, in its first sector
 		if _, err := io.NewSectionReader(disk, p.At, p.Size).ReadAt(name[:], 3); err != nil && !errors.Is(err, io.EOF) {
@@ -113,10 +113,10 @@ func (m *Medium) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 		switch {
 		case string(name[:]) == "-FVE-FS-":
 			others = append(others, fmt.Sprintf("partition %d is encrypted with BitLocker", p.Number))
-			advice = "In the machine at home run `manage-bde -off C:`, wait until `manage-bde -status` says that it is decrypted, shut it down, and import it again"
+			advice = "In the source VM, run `manage-bde -off C:`, wait until `manage-bde -status` shows it as decrypted, shut down, and import again"
 		case p.Use == diskimage.ForDynamics: // writing one half of a mirror would ruin it
 			others = append(others, fmt.Sprintf("partition %d belongs to a dynamic disk", p.Number))
-			advice = "Drivers are only put into basic disks: install them in the machine at home, and have it start once with a virtio disk"
+			advice = "Drivers can only be injected into basic disks: install them in the source VM, and boot it once with a virtio disk"
 		case string(name[:]) == "NTFS    ":
 			v := &volume{part: m.show(disk, p), listed: map[string][]string{}}
 			_, there, err := v.find(ctx, systemHive)
@@ -126,8 +126,8 @@ func (m *Medium) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 			}
 			v.hide()
 			if errors.As(err, new(*sandbox.Failure)) {
-				others = append(others, fmt.Sprintf("partition %d can't be read: %v", p.Number, err))
-				advice = "In the machine at home run `chkdsk /f`, shut it down, and import it again"
+				others = append(others, fmt.Sprintf("partition %d is unreadable: %v", p.Number, err))
+				advice = "In the source VM, run `chkdsk /f`, shut down, and import again"
 			} else if err != nil {
 				return nil, nil, fmt.Errorf("partition %d: %w", p.Number, err)
 			}
@@ -135,9 +135,9 @@ func (m *Medium) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 	}
 	switch len(found) {
 	case 0:
-		return nil, nil, fmt.Errorf("%s. %s", strings.Join(slices.Insert(others, 0, "no Windows is found on the disk"), "; "), advice)
+		return nil, nil, fmt.Errorf("%s. %s", strings.Join(slices.Insert(others, 0, "no Windows installation found on the disk"), "; "), advice)
 	case 1:
 		return found[0], others, nil
 	}
-	return nil, nil, fmt.Errorf("partitions %d and %d both have a Windows: remove the one that is not in use in the machine at home", found[0].Number, found[1].Number)
+	return nil, nil, fmt.Errorf("partitions %d and %d both contain Windows: remove the unused installation in the source VM", found[0].Number, found[1].Number)
 }

@@ -107,11 +107,11 @@ func (v *volume) openHive(ctx context.Context, file string) (*hive, error) {
 		return nil, err
 	}
 	if len(data) < 12 || string(data[:4]) != "regf" {
-		return nil, fmt.Errorf("%s is no hive of a registry: see whether the machine starts at home", file)
+		return nil, fmt.Errorf("%s is not a registry hive: check that the source VM boots", file)
 	}
 	// Windows counts one number up before it writes to the file, and the other when the file has all that its logs have.
 	if !bytes.Equal(data[4:8], data[8:12]) {
-		return nil, notShutDown(file + " has changes that are only in its logs")
+		return nil, notShutDown(file + " has unapplied changes in its logs")
 	}
 	const growth = 1 << 20
 	d := sandbox.NewDraft(bytes.NewReader(data), int64(len(data)), sandbox.Limits{Size: maxHive + growth, Changed: maxHive + growth})

@@ -30,17 +30,17 @@ func (m *Medium) mendLoader(ctx context.Context, disk io.ReaderAt, table []diski
 		boots, copied, err := efi.mendLoader(ctx)
 		efi.hide()
 		if err != nil {
-			return fmt.Errorf("the EFI partition, number %d: %w", p.Number, err)
+			return fmt.Errorf("EFI partition %d: %w", p.Number, err)
 		}
 		if copied {
 			c.parts = append(c.parts, efi)
-			c.tell("boot loader", `Windows' boot manager is copied to EFI\Boot\bootx64.efi, where the guest's firmware looks for it`)
+			c.tell("boot loader", `the Windows boot manager was copied to EFI\Boot\bootx64.efi, where the guest's firmware expects it`)
 		}
 		if boots {
 			return nil
 		}
 	}
-	c.tell("boot loader", "this disk has none for UEFI. Unless another one has, %s", domain.BootAdvice(domain.Windows))
+	c.tell("boot loader", "this disk has no UEFI boot loader. Unless another disk has one, note that %s", domain.BootAdvice(domain.Windows))
 	return nil
 }
 

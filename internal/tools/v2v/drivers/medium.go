@@ -56,13 +56,13 @@ func openISO(iso string) (f *os.File, size int64, err error) {
 		}
 	}
 	if missing != nil {
-		return nil, 0, fmt.Errorf("programs that put drivers in are missing (%s): apt-get install ntfs-3g libwin-hivex-perl mtools xorriso", strings.Join(missing, ", "))
+		return nil, 0, fmt.Errorf("driver injection tools are missing (%s): apt-get install ntfs-3g libwin-hivex-perl mtools xorriso", strings.Join(missing, ", "))
 	}
 	if f, err = os.Open(iso); err != nil {
-		return nil, 0, fmt.Errorf("open the drivers' ISO: %w", err)
+		return nil, 0, fmt.Errorf("open the driver ISO: %w", err)
 	}
 	if st, _ := f.Stat(); st != nil && st.IsDir() {
-		err = errors.New("it is a folder: name the ISO")
+		err = errors.New("it is a directory: specify the ISO image")
 	} else if size, err = f.Seek(0, io.SeekEnd); err == nil {
 		err = cdimage.Check(f, size)
 	}
@@ -85,7 +85,7 @@ func Open(ctx context.Context, iso string) (*Medium, error) {
 	box, err := sandbox.Open()
 	if err != nil {
 		f.Close()
-		return nil, fmt.Errorf("put drivers in: %w", err)
+		return nil, fmt.Errorf("inject drivers: %w", err)
 	}
 	m := &Medium{file: f, box: box, files: map[string]map[string]string{}}
 	m.path, _ = box.Show(sandbox.NewDraft(f, size, sandbox.Limits{}))
@@ -98,7 +98,7 @@ func Open(ctx context.Context, iso string) (*Medium, error) {
 		m.files[folder][strings.ToLower(found[3])] = found[1]
 	}
 	if err == nil && len(m.releases()) == 0 {
-		err = errors.New("it is no ISO of virtio-win, which has files such as viostor/2k22/amd64/viostor.sys")
+		err = errors.New("not a virtio-win ISO: expected files such as viostor/2k22/amd64/viostor.sys")
 	}
 	if err != nil {
 		m.Close()
@@ -135,12 +135,12 @@ func (m *Medium) take(ctx context.Context, r release) (taken []string, files map
 		has := m.files[d.folder+"/"+r.folder]
 		switch whole := has[d.name+".inf"] != "" && has[d.name+".cat"] != "" && has[d.name+".sys"] != ""; {
 		case !whole && d.needed:
-			return nil, nil, fmt.Errorf("the ISO has no driver %s for %s (%s/%s/amd64): take a version of virtio-win that has it. This one is for %s",
+			return nil, nil, fmt.Errorf("the ISO has no driver %s for %s (%s/%s/amd64): use a version of virtio-win that includes it. This one supports %s",
 				d.name, r.name, d.folder, r.folder, strings.Join(m.releases(), ", "))
 		case !whole:
 			continue
 		case len(has) > maxDriverFiles:
-			return nil, nil, fmt.Errorf("the driver %s has %d files on the ISO, and at most %d are taken", d.name, len(has), maxDriverFiles)
+			return nil, nil, fmt.Errorf("the driver %s has %d files on the ISO; the limit is %d", d.name, len(has), maxDriverFiles)
 		}
 		for name, path := range has {
 			data, err := m.xorriso(ctx, room, "-osirrox", "on", "-concat", "overwrite", "-", path)
@@ -149,7 +149,7 @@ func (m *Medium) take(ctx context.Context, r release) (taken []string, files map
 			}
 			// All go into one folder. Libraries that several bring along are the same.
 			if other, twice := files[name]; twice && !bytes.Equal(other, data) {
-				return nil, nil, fmt.Errorf("two drivers on the ISO have different files that are called %s: take another version of virtio-win", name)
+				return nil, nil, fmt.Errorf("two drivers on the ISO have different files named %s: use another version of virtio-win", name)
 			}
 			files[name], room = data, room-len(data)
 		}

@@ -49,7 +49,7 @@ func (v *volume) find(ctx context.Context, file string) (spelled string, there b
 func (v *volume) read(ctx context.Context, file string, most int) (data []byte, err error) {
 	spelled, there, err := v.find(ctx, file)
 	if err == nil && !there {
-		err = errors.New("it is not there")
+		err = errors.New("file not found")
 	}
 	if err == nil {
 		data, err = v.box.Run(ctx, most, "ntfscat", v.path, spelled)
@@ -64,7 +64,7 @@ func (v *volume) read(ctx context.Context, file string, most int) (data []byte, 
 func (v *volume) write(ctx context.Context, file string, content *sandbox.Draft) error {
 	spelled, there, err := v.find(ctx, file)
 	if err == nil && spelled == "" {
-		err = errors.New("its folder is not there")
+		err = errors.New("its directory does not exist")
 	}
 	if err == nil {
 		err = v.copy(ctx, content, spelled)
@@ -87,7 +87,7 @@ func (v *volume) copy(ctx context.Context, content *sandbox.Draft, to string, op
 	_, err := v.box.Run(ctx, maxListing, "ntfscp", append(options, v.path, from, to)...)
 	var f *sandbox.Failure
 	if errors.As(err, &f) && strings.Contains(f.Complaint, "No space left") {
-		return errors.New("the volume is full: make room on it in the machine at home")
+		return errors.New("the volume is full: free up space in the source VM")
 	}
 	return err
 }
@@ -126,7 +126,7 @@ func forAdministrators() []byte {
 
 // notShutDown refuses a machine that has more than what is in its files. Changing them would lose that, or ruin the volume when Windows goes on.
 func notShutDown(sign string) error {
-	return fmt.Errorf("the machine was not shut down completely: %s. Start it at home, run `powercfg /h off` and `shutdown /s /t 0` in it, and import it again", sign)
+	return fmt.Errorf("the source VM was not shut down completely: %s. Start it, run `powercfg /h off` and `shutdown /s /t 0`, and import again", sign)
 }
 
 var dirtyFlag = regexp.MustCompile(`Volume Flags:.*DIRTY`)
@@ -138,15 +138,15 @@ func (v *volume) atRest(ctx context.Context) error {
 	var f *sandbox.Failure
 	switch failed := errors.As(err, &f); {
 	case failed && f.Code == hibernated:
-		return notShutDown("it hibernates, has fast start switched on, or was still running")
+		return notShutDown("it is hibernated, has Fast Startup enabled, or was still running")
 	case failed && f.Code == unclean:
-		return notShutDown("the log of its file system has changes that are not finished")
+		return notShutDown("its file system journal has unfinished changes")
 	case err != nil:
 		return err
 	}
 	info, err := v.box.Run(ctx, maxListing, "ntfsinfo", "--force", "--mft", v.path)
 	if dirtyFlag.Match(info) {
-		return notShutDown("its file system is marked to be checked")
+		return notShutDown("its file system is marked dirty")
 	}
 	return err
 }

@@ -31,15 +31,15 @@ var releases = []release{
 func releaseOf(processor, productType, build string) (release, error) {
 	n, err := strconv.Atoi(build)
 	if err != nil || productType == "" || processor == "" {
-		return release{}, errors.New("its registry does not say which Windows it is: see whether the machine starts at home")
+		return release{}, errors.New("the registry contains no Windows version: check that the source VM boots")
 	}
 	if !strings.EqualFold(processor, "AMD64") {
-		return release{}, fmt.Errorf("its Windows is for %s, and the guest's firmware starts only those for AMD64", plain.Text(processor[:min(len(processor), 20)]))
+		return release{}, fmt.Errorf("this Windows is for %s, but the guest's firmware boots only AMD64", plain.Text(processor[:min(len(processor), 20)]))
 	}
 	server := !strings.EqualFold(productType, "WinNT")
 	i := slices.IndexFunc(releases, func(r release) bool { return r.server == server && r.build <= n })
 	if i < 0 {
-		return release{}, fmt.Errorf("its Windows (build %d) is older than Windows 8 and Server 2012: upgrade it in the machine at home", n)
+		return release{}, fmt.Errorf("this Windows (build %d) is older than Windows 8 and Server 2012: upgrade the source VM", n)
 	}
 	return releases[i], nil
 }
@@ -135,15 +135,16 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 
 func (c *Change) tellDrivers(r release, taken []string, had bool) {
 	if had {
-		c.tell("disk driver", "%s has viostor already. Its file stays, and is set to start with the system. One from before 2016 does not know the guest's disks: update it at home", r.name)
+		c.tell("disk driver", "%s already has viostor. It was kept and set to load at boot. Versions from before 2016 do not support the guest's disks: update those in the source VM", r.name)
 	} else {
-		c.tell("disk driver", "viostor for %s is put in, and starts with the system", r.name)
+		c.tell("disk driver", "viostor for %s was injected and loads at boot", r.name)
 	}
-	c.tell("first start", `Windows installs %s from C:\Windows\%s, which may take minutes, and notes what came of it in %s.log there. Restart it once afterwards`, strings.Join(taken, ", "), stage, firstStart)
+	c.tell("first boot", `Windows installs %s from C:\Windows\%s, which may take minutes, and logs the result in %s.log there. Restart it once afterwards`, strings.Join(taken, ", "), stage, firstStart)
 	if r.build < 10240 {
-		c.tell("signatures", "%s installs no driver unasked whose publisher it does not trust, and then has no network: add the certificate of the ISO's netkvm.cat to Trusted Publishers at home", r.name)
+		c.tell("signatures", "%s does not automatically install drivers from untrusted publishers, which leaves it without a network: "+
+			"add the certificate of the ISO's netkvm.cat to Trusted Publishers in the source VM", r.name)
 	}
-	c.tell("left to do", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO), and give the new network card its static addresses. An antivirus program or a group policy may keep new drivers from starting`)
+	c.tell("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO), and set static addresses on the new NIC. Antivirus software or a group policy may block new drivers`)
 }
 
 // placeDiskDriver sees to it that there is a viostor for the boot loader, and says where. One that is there stays: it may be newer, and be the very

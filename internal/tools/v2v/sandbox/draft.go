@@ -81,7 +81,7 @@ func (d *Draft) WriteAt(p []byte, at int64) (n int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if at < 0 || at > max(d.size, d.limits.Size)-int64(len(p)) {
-		return 0, fmt.Errorf("a write of %d bytes at %d goes beyond the end", len(p), at)
+		return 0, fmt.Errorf("a write of %d bytes at %d extends beyond the end", len(p), at)
 	}
 	for n < len(p) {
 		in := (at + int64(n)) % blockBytes
@@ -112,7 +112,7 @@ func (d *Draft) Truncate(size int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if size != d.size && (d.limits.Size == 0 || size < 0 || size > d.limits.Size) {
-		return fmt.Errorf("a file of %d bytes can't get the size %d", d.size, size)
+		return fmt.Errorf("cannot resize a file of %d bytes to %d", d.size, size)
 	}
 	d.size, d.valid = size, min(d.valid, size)
 	maps.DeleteFunc(d.changed, func(begin int64, _ []byte) bool { return begin >= size })

@@ -48,9 +48,9 @@ func Open() (*Box, error) {
 	if err := b.do(b.build); err != nil {
 		b.Close()
 		if errors.Is(err, os.ErrPermission) {
-			err = fmt.Errorf("%w: it takes root, outside of a container", err)
+			err = fmt.Errorf("%w: this requires root, outside of a container", err)
 		}
-		return nil, fmt.Errorf("make a sandbox: %w", err)
+		return nil, fmt.Errorf("create a sandbox: %w", err)
 	}
 	return b, nil
 }
@@ -93,14 +93,14 @@ func (b *Box) build() error {
 	}
 	unix.Umask(0o022) // the thread's own by now
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("keep its mounts from the host: %w", err)
+		return fmt.Errorf("make mounts private: %w", err)
 	}
 	if err := unix.Mount("pollux", root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=1m,mode=0755"); err != nil {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
 	for _, dir := range []string{"/usr", "/bin", "/sbin", "/lib", "/lib64"} {
 		if err := takeAlong(dir); err != nil {
-			return fmt.Errorf("take %s along: %w", dir, err)
+			return fmt.Errorf("bind-mount %s: %w", dir, err)
 		}
 	}
 	// Programs for file systems look there whether theirs is mounted.
@@ -146,7 +146,7 @@ type Failure struct {
 func (f *Failure) Error() string {
 	const most = 300
 	said := strings.Join(strings.Fields(f.Complaint), " ")
-	return fmt.Sprintf("%s fails (exit code %d): %s", f.Program, f.Code, plain.Text(said[:min(len(said), most)]))
+	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, plain.Text(said[:min(len(said), most)]))
 }
 
 // ErrTooMuch says that a program's output is larger than was allowed.
@@ -159,7 +159,7 @@ func (b *Box) Run(ctx context.Context, most int, program string, args ...string)
 	if err := errors.Join(err, errLimiter); err != nil {
 		return nil, err
 	}
-	limited, end := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("%s has not ended after %v", program, maxTime))
+	limited, end := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("%s timed out after %v", program, maxTime))
 	defer end()
 	limited, stop := context.WithCancelCause(limited)
 	defer stop(nil)

@@ -70,7 +70,7 @@ func first() {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, 0, nil)
 		if err == nil && pid == child.Pid {
-			fmt.Println("agent: the server has ended")
+			fmt.Println("agent: the server exited")
 			powerOff()
 		}
 	}

@@ -13,13 +13,13 @@ import (
 func checkFlags() error {
 	page, err := unix.Mmap(-1, 0, unix.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
-		return fmt.Errorf("memory to check the processor with: %w", err)
+		return fmt.Errorf("allocate memory for the CPU check: %w", err)
 	}
 	defer unix.Munmap(page) //nolint:errcheck // it was mapped
 	positive := page[0] > 0 // after this read the page is the kernel's page of zeros, and a write to it faults
 	result := (*bool)(unsafe.Pointer(&page[1]))
 	if setPositive(result, int(page[0])); positive || *result {
-		return errors.New("the emulator computes wrong: 0 > 0 is true where the result's page faults")
+		return errors.New("the emulator is faulty: 0 > 0 is true when the result's page faults")
 	}
 	return nil
 }

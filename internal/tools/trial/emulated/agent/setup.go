@@ -24,7 +24,7 @@ func readSetup() (s control.Setup, err error) {
 		err = json.Unmarshal(b, &s)
 	}
 	if err != nil {
-		return s, fmt.Errorf("what the host is to be: %w", err)
+		return s, fmt.Errorf("read the host configuration: %w", err)
 	}
 	return s, nil
 }
@@ -34,7 +34,7 @@ func setUp(s control.Setup) error {
 	errs := []error{checkFlags(), sow(s.Seed), unix.Sethostname([]byte(s.Name)), netns.Prepare()}
 	for _, c := range s.Cards {
 		if err := plug(c); err != nil {
-			errs = append(errs, fmt.Errorf("network card %s: %w", c.Name, err))
+			errs = append(errs, fmt.Errorf("NIC %s: %w", c.Name, err))
 		}
 	}
 	for _, d := range s.Disks {
@@ -59,10 +59,10 @@ func sow(seed []byte) error {
 	}{bits: 8 * control.SeedBytes, size: control.SeedBytes}
 	copy(pool.seed[:], seed)
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), unix.RNDADDENTROPY, uintptr(unsafe.Pointer(&pool))); errno != 0 {
-		return fmt.Errorf("seed the random numbers: %w", errno)
+		return fmt.Errorf("seed the random number generator: %w", errno)
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), unix.RNDRESEEDCRNG, 0); errno != 0 {
-		return fmt.Errorf("draw new random numbers: %w", errno)
+		return fmt.Errorf("reseed the random number generator: %w", errno)
 	}
 	return nil
 }
@@ -73,13 +73,13 @@ func await[T any](what string, find func() (T, bool)) (T, error) {
 		if v, ok := find(); ok {
 			return v, nil
 		} else if time.Now().After(deadline) {
-			return v, fmt.Errorf("there is no %s", what)
+			return v, fmt.Errorf("%s not found", what)
 		}
 	}
 }
 
 func plug(c control.Card) error {
-	link, err := await("card with the address "+c.MAC, func() (netlink.Link, bool) {
+	link, err := await("NIC with the address "+c.MAC, func() (netlink.Link, bool) {
 		links, _ := netlink.LinkList()
 		for _, l := range links {
 			if l.Attrs().HardwareAddr.String() == c.MAC && l.Type() == "device" {
@@ -106,7 +106,7 @@ func plug(c control.Card) error {
 			return err
 		}
 		if err := netlink.LinkSetMaster(link, addressed); err != nil {
-			return fmt.Errorf("put onto %s: %w", c.Bridge, err)
+			return fmt.Errorf("attach to %s: %w", c.Bridge, err)
 		}
 	}
 	ip, subnet, err := net.ParseCIDR(c.Address)

@@ -88,7 +88,7 @@ type Launched struct {
 }
 
 // ErrHung says that a machine's start came to nothing within its Make's BootLimit.
-var ErrHung = errors.New("the emulated machine hangs in its start")
+var ErrHung = errors.New("the emulated host hung during boot")
 
 // Machine is a machine that has power.
 type Machine struct {
@@ -140,7 +140,7 @@ func Begin(cmd *exec.Cmd) error {
 func PowerOn(ctx context.Context, s Spec, tell func(format string, a ...any)) (*Machine, error) {
 	m, err := Start(ctx, s)
 	if errors.Is(err, ErrHung) {
-		tell("%v; it is tried once more", err)
+		tell("%v; retrying", err)
 		m, err = Start(ctx, s)
 	}
 	return m, err
@@ -222,7 +222,7 @@ func (m *Machine) listen(ready chan<- error) {
 	_ = m.cmd.Process.Kill()
 	_ = m.cmd.Wait()
 	if first {
-		ready <- fmt.Errorf("the emulator has ended: %s", m.cmd.ProcessState)
+		ready <- fmt.Errorf("the emulator exited: %s", m.cmd.ProcessState)
 	}
 	m.mu.Lock()
 	jobs := m.jobs
@@ -250,7 +250,7 @@ func (m *Machine) PowerOff(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		m.PowerCut()
-		return fmt.Errorf("%s did not switch itself off: %w", m.Name, ctx.Err())
+		return fmt.Errorf("%s did not power off: %w", m.Name, ctx.Err())
 	}
 }
 
@@ -263,10 +263,10 @@ func (m *Machine) Thaw() error { return m.cmd.Process.Signal(unix.SIGCONT) }
 // SlowDisk has a disk, counted from 0, take at most so many writes a second from now on; 0: as many as it can.
 func (m *Machine) SlowDisk(disk, writes int) error {
 	if m.monitor == nil {
-		return fmt.Errorf("%s: its emulator has no slow disks", m.Name)
+		return fmt.Errorf("%s: its emulator has no disk throttling", m.Name)
 	}
 	if err := m.monitor.slowDisk(disk, writes); err != nil {
-		return fmt.Errorf("%s: have disk %d take %d writes a second: %w", m.Name, disk, writes, err)
+		return fmt.Errorf("%s: throttle disk %d to %d writes per second: %w", m.Name, disk, writes, err)
 	}
 	return nil
 }

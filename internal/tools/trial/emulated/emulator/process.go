@@ -16,7 +16,7 @@ import (
 )
 
 // ErrPower says that a command's machine is gone.
-var ErrPower = errors.New("the machine has no power")
+var ErrPower = errors.New("the emulated host is powered off")
 
 // ExitError says that a command ended with another code than 0.
 type ExitError struct {
