@@ -3,6 +3,7 @@
 package openapi
 
 import (
+	_ "embed"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -14,12 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-const about = `What a member of a Pollux cluster answers at its api_address, and without a token at its Unix socket.
-
-Accept the cluster's pki/ca.crt as the only CA, and expect the member's name as the server's name.
-
-Keys are only ever added to answers: ignore those that you do not know. A request with an unknown key is refused, and a key that it leaves out
-counts as 0, false or empty. With dry_run an order is checked, and nothing changes. x-roles are the roles whose users may ask an operation.`
+//go:embed about.txt
+var about string
 
 // codes are those of all errors.
 var codes = []console.Code{
@@ -30,21 +27,25 @@ var codes = []console.Code{
 
 // failures say what the statuses of errors mean.
 var failures = map[int]string{
-	http.StatusBadRequest:           "The request can't be understood, or breaks a rule.",
-	http.StatusUnauthorized:         "The token is missing, or not good.",
-	http.StatusForbidden:            "The user's role does not reach that far.",
-	http.StatusNotFound:             "There is no such guest.",
-	http.StatusConflict:             "The state does not allow it. The message says why.",
-	http.StatusPreconditionRequired: "It is dangerous, and `confirm` does not repeat the name.",
-	http.StatusTooManyRequests:      "Ask again after the seconds that the header Retry-After says.",
-	http.StatusInternalServerError:  "Anything else has failed.",
-	http.StatusServiceUnavailable:   "A majority of the voters, or the member that would have to act, does not answer.",
-	http.StatusGatewayTimeout:       "It has not come about in time, or nobody can say yet whether it has. Look before you ask again.",
+	http.StatusBadRequest:           "The request is malformed or invalid.",
+	http.StatusUnauthorized:         "The token is missing or invalid.",
+	http.StatusForbidden:            "Permission denied for the user's role.",
+	http.StatusNotFound:             "Guest not found.",
+	http.StatusConflict:             "The request conflicts with the current state. The message gives the reason.",
+	http.StatusPreconditionRequired: "The operation is destructive, and `confirm` does not match the name.",
+	http.StatusTooManyRequests:      "Too many requests. Retry after the number of seconds in the Retry-After header.",
+	http.StatusInternalServerError:  "Any other failure.",
+	http.StatusServiceUnavailable:   "There is no quorum, or a required member is unreachable.",
+	http.StatusGatewayTimeout:       "The operation timed out, or its outcome is unknown. Check the state before retrying.",
 }
 
 // Describe is the document about some routes, for encoding/json.
 func Describe(routes []Operation, version string) map[string]any {
-	s := &schemas{named: map[string]object{}, types: map[string]reflect.Type{}, asked: true}
+	return describe(routes, version, newMeanings())
+}
+
+func describe(routes []Operation, version string, m meanings) object {
+	s := &schemas{meanings: m, named: map[string]object{}, types: map[string]reflect.Type{}, asked: true}
 	for _, o := range routes {
 		s.content(o.Request)
 	}
@@ -66,12 +67,12 @@ func Describe(routes []Operation, version string) map[string]any {
 		"openapi": "3.1.0",
 		"info":    object{"title": "Pollux", "version": version, "description": about, "license": object{"name": "Apache 2.0", "identifier": "Apache-2.0"}},
 		"servers": []object{{"url": "https://{member}:{port}", "variables": object{
-			"member": object{"default": "a", "description": "a member's name"}, "port": object{"default": "7702", "description": "of its api_address"},
+			"member": object{"default": "a", "description": "member name"}, "port": object{"default": "7702", "description": "port of its api_address"},
 		}}},
 		"paths": paths,
 		"components": object{"schemas": s.named, "responses": responses, "securitySchemes": object{
-			"user": object{"type": "http", "scheme": "bearer", "description": "The token of `pollux user add`, or of a session."},
-			"site": object{"type": "http", "scheme": "bearer", "description": "The token of `pollux site accept`."},
+			"user": object{"type": "http", "scheme": "bearer", "description": "An API token from `pollux user add`, or a session token."},
+			"site": object{"type": "http", "scheme": "bearer", "description": "A token from `pollux site accept`."},
 		}},
 	}
 }
@@ -79,23 +80,25 @@ func Describe(routes []Operation, version string) map[string]any {
 func (s *schemas) operation(method, path string, roles []access.Role, o Operation) object {
 	words := strings.Split(strings.TrimPrefix(strings.TrimPrefix(path, "/api/v1"), "/"), "/")
 	d := object{"operationId": identify(method, words), "summary": o.Summary, "tags": []string{strings.TrimSuffix(words[0], ".json")}, "security": []object{}}
+	who := "No authentication required."
 	switch {
 	case len(roles) > 0:
-		d["security"], d["x-roles"], d["description"] = []object{{"user": []string{}}}, roles, "For the roles: "+joined(roles)+"."
+		d["security"], d["x-roles"], who = []object{{"user": []string{}}}, roles, "Roles: "+joined(roles)+"."
 	case words[0] == "deposit":
-		d["security"] = []object{{"site": []string{}}}
+		d["security"], who = []object{{"site": []string{}}}, "Requires the sending site's token."
 	}
+	d["description"] = strings.TrimSpace(who + "\n\n" + s.meanings.lookup(o.Pattern))
 	var parameters []object
-	for _, w := range words {
+	for i, w := range words {
 		if name := strings.Trim(w, "{}"); name != w {
-			parameters = append(parameters, object{"name": name, "in": "path", "required": true, "schema": object{"type": "string"}})
+			parameters = append(parameters, object{"name": name, "in": "path", "description": pathParameter(words[i-1], name), "required": true, "schema": object{"type": "string"}})
 		}
 	}
 	for _, p := range o.Query {
 		parameters = append(parameters, object{"name": p.Name, "in": "query", "description": p.About, "schema": s.of(p.Type)})
 	}
 	if o.Tagged {
-		parameters = append(parameters, object{"name": "If-None-Match", "in": "header", "description": "the ETag of an earlier answer", "schema": object{"type": "string"}})
+		parameters = append(parameters, object{"name": "If-None-Match", "in": "header", "description": "the ETag of an earlier response", "schema": object{"type": "string"}})
 	}
 	if len(parameters) > 0 {
 		d["parameters"] = parameters
@@ -103,12 +106,12 @@ func (s *schemas) operation(method, path string, roles []access.Role, o Operatio
 	if o.Request.Media != "" {
 		d["requestBody"] = object{"content": s.content(o.Request)}
 	}
-	responses := object{"200": object{"description": "Done.", "content": s.content(o.Answer)}}
+	responses := object{"200": object{"description": "Success.", "content": s.content(o.Answer)}}
 	if o.Answer.Media == "" {
-		responses = object{"101": object{"description": "The connection goes on in another protocol."}}
+		responses = object{"101": object{"description": "The connection switches to another protocol."}}
 	}
 	if o.Tagged {
-		responses["304"] = object{"description": "Nothing new."}
+		responses["304"] = object{"description": "Not modified."}
 	}
 	for status := range failures {
 		aboutNoGuest := method == http.MethodGet && !strings.HasPrefix(path, "/api/v1/guests/")

@@ -26,6 +26,8 @@ type schemas struct {
 	// asked is true while the types of requests are described, which come first. A request may leave out any key, so that a type which is
 	// in one, also if it is in answers too, requires none.
 	asked bool
+
+	meanings meanings
 }
 
 // closed are the words that a type is limited to. Other texts with few values, like a guest's state, get new ones from version to version.
@@ -137,11 +139,15 @@ func (s *schemas) fields(t reflect.Type) (properties object, always map[string]b
 			}
 		case f.IsExported() && key != "-":
 			key = cmp.Or(key, f.Name)
+			schema := s.of
 			if always[key] = !strings.Contains(options, "omit"); always[key] {
-				properties[key] = s.orNull(f.Type)
-			} else {
-				properties[key] = s.of(f.Type)
+				schema = s.orNull
 			}
+			o, text := schema(f.Type), s.meanings.ofKey(t, key)
+			if unit, has := o["description"].(string); has {
+				text += " In " + unit + "."
+			}
+			o["description"], properties[key] = text, o
 		}
 	}
 	return properties, always
