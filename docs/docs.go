@@ -5,5 +5,5 @@ import "embed"
 
 // Pages are those of this directory, with the pictures in them.
 //
-//go:embed *.md performance/*.svg
+//go:embed *.md performance/*.svg images
 var Pages embed.FS

@@ -125,7 +125,7 @@ func TestFormsOfPages(t *testing.T) {
 			{"0200.0000.0001", `href="/guests/ehr"`, true}, {"ehr+start", `href="/guests/ehr/do/start"`, false}, {"ehr", `href="/events?before=a%3A`, false},
 			{"anna", `href="/users">anna<`, false}, {"night", `href="/receivers">night<`, false},
 		} {
-			if status, page := ask(http.MethodGet, "/search?q="+c.words, nil); status != http.StatusOK || strings.Contains(page, "not searched") ||
+			if status, page := ask(http.MethodGet, "/search?q="+c.words, nil); status != http.StatusOK || strings.Contains(page, "Not searched") ||
 				strings.Contains(page, c.link) != (c.all || role == access.Administrator) {
 				t.Errorf("%s looks for %s: %d\n%s", role, c.words, status, page)
 			}

@@ -3,6 +3,7 @@ package member
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 	"github.com/pollux-ha/pollux/tests/parts"
@@ -50,7 +52,7 @@ func pictured(t *testing.T) (all [][2]string) {
 }
 
 // `make pictures`: every page of a cluster with 0, 5 and 300 guests, in all views. The daemons are real, and guests' processes are stand-ins.
-// POLLUX_PICTURES is a regular expression for the names that are wanted, like ^5-guest.
+// POLLUX_PICTURES is a regular expression for the names that are wanted, like ^5-guest. "readme" takes only the picture for docs/images/console.png.
 func TestPicturesOfACluster(t *testing.T) {
 	to, wanted := os.Getenv("POLLUX_SCREENSHOTS"), regexp.MustCompile(os.Getenv("POLLUX_PICTURES"))
 	if to == "" {
@@ -99,7 +101,7 @@ func TestPicturesOfACluster(t *testing.T) {
 				continue
 			}
 			chromium.Do(t, tab, name, chromedp.Navigate(at+p[1]), chromedp.WaitVisible(chromedp.CSS("h1")))
-			if text := chromium.Text(tab); strings.HasPrefix(text, "This did not work") || strings.HasPrefix(text, "There is no such") {
+			if text := chromium.Text(tab); strings.HasPrefix(text, "The request failed") || strings.HasPrefix(text, "Page not found") || strings.HasPrefix(text, "Guest not found") {
 				t.Errorf("%s: %s", name, text)
 			}
 			if strings.HasSuffix(name, "-open") {
@@ -134,6 +136,20 @@ func TestPicturesOfACluster(t *testing.T) {
 	}
 	protected := func(name string) {
 		a.finds(name, "protected", func(g *console.Guest) bool { return g.State == "protected" })
+	}
+	if wanted.String() == "readme" {
+		key, err := os.ReadFile(filepath.Join(a.cfg.PKIDir(), pki.CAKeyFile))
+		ok(key, err)
+		proof, err := pki.ProveCopy(key, time.Now())
+		ok(proof, err)
+		ok(a.client.ConfirmCopy(ctx, console.ConfirmCopyRequest{Proof: proof}))
+		for _, name := range []string{picturedGuest, "ehr-web", "lab-gateway", "nurse-call", "pacs", "pharmacy", "radiology"} {
+			create(name, true, nil)
+			protected(name)
+		}
+		chromium.Is(t, tab, limit, "/^All 7/.test(document.title) && !document.querySelector('.alarm, .verdict a') && !document.querySelector('tbody').textContent.includes('–')")
+		chromium.Inspect(t, tab, to, "readme", []chromium.View{{Name: "console", Width: 1400, Height: 700, Scheme: "light"}})
+		return
 	}
 	take(0)
 

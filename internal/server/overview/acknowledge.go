@@ -72,7 +72,7 @@ func (o *Overview) tend(ctx context.Context) {
 		}
 		for _, id := range o.settled() {
 			if err := o.d.Node().Post(ctx, o.d.Node().Document(acknowledgements, id), nil, ""); err != nil {
-				o.log.Debug("take an acknowledgement away", zap.String("alarm", id), zap.Error(err))
+				o.log.Debug("remove an acknowledgement", zap.String("alarm", id), zap.Error(err))
 			}
 		}
 	}

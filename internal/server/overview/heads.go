@@ -40,4 +40,4 @@ func (o *Overview) sendHeads(ctx context.Context) {
 	})
 }
 
-var errUndelivered = errors.New("`pollux alert test` on this member says what is wrong")
+var errUndelivered = errors.New("run `pollux alert test` on this member for details")

@@ -74,7 +74,7 @@ func (j *Journal) read(ctx context.Context) error {
 			j.through[l.Name] = l.Through
 		}
 		if l.Missing != "" {
-			j.missing = append(j.missing, fmt.Sprintf("the latest orders of %s may be missing: %s", l.Name, l.Missing))
+			j.missing = append(j.missing, fmt.Sprintf("recent operations on %s may be missing: %s", l.Name, l.Missing))
 		}
 	}
 	if len(news) > 0 {

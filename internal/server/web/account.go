@@ -55,13 +55,13 @@ func accountView(v *visit, failed error) (*view, error) {
 	o := &view{Heading: "Your account: " + v.who.Name, Body: b}
 	switch {
 	case b.Elsewhere:
-		o.Lead = "Your password is that of your site's directory or single sign-on, and is changed there."
+		o.Lead = "Your password is managed by your site's directory or single sign-on. Change it there."
 	case b.Codes:
 		o.Lead = "You log in with a password and a one-time code."
 	case b.Password:
-		o.Lead = "You log in with a password alone. One-time codes protect you if somebody learns it."
+		o.Lead = "You log in with a password only. Enable one-time codes in case it is compromised."
 	default:
-		o.Lead = "You log in with a token. An administrator can give you a password: `pollux user password " + plain.Shell(v.who.Name) + "`."
+		o.Lead = "You log in with a token. An administrator can set a password for you: `pollux user password " + plain.Shell(v.who.Name) + "`."
 	}
 	if failed != nil {
 		e := asError(failed)
@@ -79,7 +79,7 @@ func again(v *visit, failed error) (string, *view, error) {
 // changePassword gives the user another password. His other sessions end, and this browser gets a new one.
 func changePassword(v *visit, q url.Values) (string, *view, error) {
 	if q.Get("new") != q.Get("again") {
-		return again(v, console.Errorf(console.CodeInvalid, "the two new passwords differ; nothing was changed"))
+		return again(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
 	}
 	var s console.LoggedIn
 	body := console.ChangePasswordRequest{Password: q.Get("password"), Code: q.Get("code"), New: q.Get("new")}
@@ -130,7 +130,7 @@ func (b codesBody) QR() template.HTML {
 
 func codesView(c console.OwnCodes, has bool, failed error) *view {
 	b := codesBody{OwnCodes: c, Has: has}
-	o := &view{Heading: "One-time codes", Lead: "Scan this with an authenticator app, or type the key there. Codes are asked for once you have shown one.", Body: &b}
+	o := &view{Heading: "One-time codes", Lead: "Scan this with an authenticator app, or enter the key manually. Then enter a code to enable one-time codes.", Body: &b}
 	if failed != nil {
 		e := asError(failed)
 		b.Wrong, o.status = complaint(e), e.Code.HTTPStatus()
@@ -170,7 +170,7 @@ func switchCodesOff(v *visit, q url.Values) (string, *view, error) {
 // endSession ends a session of the user's, as one that he has left open elsewhere.
 func endSession(v *visit, q url.Values) (string, *view, error) {
 	if q.Get("session") == "" {
-		return "", nil, console.Errorf(console.CodeInvalid, "no session is named")
+		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")
 	}
 	if err := v.run(api.EndOwnSessions.Request("", console.EndSessionsRequest{Session: q.Get("session")}), nil); err != nil {
 		return again(v, err)

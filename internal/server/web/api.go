@@ -35,7 +35,7 @@ func (c caller) Can(operation string) bool { return c.can(templateOperations[ope
 var templateOperations = map[string]permission{
 	"AcceptLog": api.AcceptLog, "AddReceiver": api.AddReceiver, "AddUser": api.AddUser, "ArchiveLogs": api.ArchiveLogs,
 	"CancelDiskJob": api.CancelDiskJob, "CreateGuest": api.CreateGuest, "IssueToken": api.IssueToken, "RenewUser": api.RenewUser,
-	"RestoreGuest": api.RestoreGuest, "ScanBackups": api.ScanBackups, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
+	"ScanBackups": api.ScanBackups, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
 	"SetSite": api.SetSite, "TestReceiver": api.TestReceiver,
 }
 

@@ -23,27 +23,27 @@ type curve struct {
 var (
 	diskChart = chart{"Disks", "bytes/s", []curve{{series.DiskWritten, "written"}, {series.DiskRead, "read"}}}
 	netChart  = chart{"Network", "bytes/s", []curve{{series.NetSent, "sent"}, {series.NetReceived, "received"}}}
-	cpuChart  = chart{"Processors", "%", []curve{{series.CPU, "in use"}, {series.CPUPeak, "peaks"}}}
+	cpuChart  = chart{"CPU usage", "%", []curve{{series.CPU, "in use"}, {series.CPUPeak, "peaks"}}}
 
 	guestCharts = []chart{
-		cpuChart, {"Memory", "bytes", []curve{{series.Memory, "taken from its host"}, {series.MemoryInGuest, "in use, as it says"}}}, diskChart, netChart,
+		cpuChart, {"Memory", "bytes", []curve{{series.Memory, "host memory consumed"}, {series.MemoryInGuest, "in use (guest-reported)"}}}, diskChart, netChart,
 	}
 	costCharts = []chart{
-		{"Processor time", "cores", []curve{{series.GuestCores, "the guest itself"}, {series.OverheadCores, "checkpoints and devices"}, {series.ReplicaCores, "its copy"}}},
-		{"Memory of its copy", "bytes", []curve{{series.ReplicaMemory, ""}}},
+		{"CPU time", "cores", []curve{{series.GuestCores, "guest"}, {series.OverheadCores, "checkpoints and devices"}, {series.ReplicaCores, "replica"}}},
+		{"Replica memory", "bytes", []curve{{series.ReplicaMemory, ""}}},
 	}
 	checkpointCharts = []chart{
 		{"Added latency", "ms", []curve{{series.Latency, ""}}},
-		{"Pause for a checkpoint", "ms", []curve{{series.Pause, ""}}},
+		{"Checkpoint pause", "ms", []curve{{series.Pause, ""}}},
 		{"Checkpoints", "/s", []curve{{series.Epochs, ""}}},
-		{"Written memory", "bytes/s", []curve{{series.Dirty, ""}}},
-		{"Sent to the copy", "bytes/s", []curve{{series.Stream, ""}}},
+		{"Memory dirty rate", "bytes/s", []curve{{series.Dirty, ""}}},
+		{"Replication traffic", "bytes/s", []curve{{series.Stream, ""}}},
 	}
 	hostCharts = []chart{
 		cpuChart,
-		{"Processor time of guests", "cores", []curve{{series.GuestCores, "guests themselves"}, {series.OverheadCores, "checkpoints, devices, copies"}}},
-		{"Waiting for a processor", "%", []curve{{series.CPUWait, "share of the time"}}},
-		{"Memory", "bytes", []curve{{series.Memory, "in use"}, {series.ReplicaMemory, "by copies"}}}, diskChart, netChart,
+		{"CPU time of guests", "cores", []curve{{series.GuestCores, "guests"}, {series.OverheadCores, "checkpoints, devices, replicas"}}},
+		{"CPU wait", "%", []curve{{series.CPUWait, "share of time"}}},
+		{"Memory", "bytes", []curve{{series.Memory, "in use"}, {series.ReplicaMemory, "by replicas"}}}, diskChart, netChart,
 	}
 )
 
@@ -74,7 +74,7 @@ func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 			if !known {
 				continue
 			}
-			text := fmt.Sprintf("mean %s, most %s", amount(mean, c.unit), amount(most, c.unit))
+			text := fmt.Sprintf("mean %s, max %s", amount(mean, c.unit), amount(most, c.unit))
 			if curve.line == series.CPUPeak {
 				text = "up to " + amount(most, c.unit)
 			}

@@ -41,7 +41,7 @@ type consoleBody struct {
 
 func consoleView(v *visit, serial bool) (*view, error) {
 	if !v.who.can(api.TypeOnConsole) {
-		return nil, console.Errorf(console.CodeForbidden, "The consoles of guests are for operators and administrators.")
+		return nil, console.Errorf(console.CodeForbidden, "The serial console requires the operator or administrator role.")
 	}
 	name := v.PathValue("name")
 	at := "/guests/" + url.PathEscape(name)
@@ -54,16 +54,16 @@ func consoleView(v *visit, serial bool) (*view, error) {
 	}
 	_, live := v.Context().Value(renderedKey{}).(*rendered) // the script has the text from its own stream
 	log, err := consoleOf(v, at, live)
-	o := &view{Heading: "The console of " + name, Lead: name + " does not run. This is what it wrote last."}
+	o := &view{Heading: "Serial console of " + name, Lead: name + " is not running. This is its last output."}
 	if g.Primary != "" {
-		o.Lead = fmt.Sprintf("%s runs on %s. Text appears once no takeover can undo it.", name, g.Primary)
+		o.Lead = fmt.Sprintf("%s is running on %s. Output appears once a failover can no longer roll it back.", name, g.Primary)
 	}
 	switch {
 	case err != nil || log.Text != "":
 	case g.Spec.Screen:
-		o.Lead += " It has written nothing here yet. What it shows is on its screen."
+		o.Lead += " There is no serial output yet. Check the guest's screen."
 	default:
-		o.Lead += " It has written nothing here yet. A Linux guest does if its kernel is started with `console=ttyS0`."
+		o.Lead += " There is no serial output yet. A Linux guest needs the kernel option `console=ttyS0`."
 	}
 	text := screen(log.Text)
 	if live {

@@ -23,7 +23,7 @@ const (
 	bootDisk, bootKernel = "disk", "kernel"
 	startNow             = "yes"
 	anyHost              = "*" // which is no host's name
-	noCopy               = "nowhere: the guest is never protected"
+	noCopy               = "none (the guest is never protected)"
 )
 
 // lookCreate proposes a guest that fits the hosts.
@@ -54,61 +54,61 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 	}
 	first := hosts
 	if len(hosts) > 2 {
-		first = append([]option{{anyHost, "any: the cluster chooses both, now and later"}}, hosts...)
+		first = append([]option{{anyHost, "automatic: the cluster chooses both hosts, now and later"}}, hosts...)
 	}
-	disks := group{Title: "Disks", More: "disk", Told: "A disk is empty at first, and takes room only as the guest fills it."}
+	disks := group{Title: "Disks", More: "disk", Told: "Disks are thin-provisioned: they start empty and use space as the guest writes."}
 	for i, size := range values(q, "disk", 1) {
-		disks.Inputs = append(disks.Inputs, input{Name: "disk", ID: numbered("disk", i), Label: fmt.Sprintf("Disk %d, in GiB", i), Value: size, Kind: "number"})
+		disks.Inputs = append(disks.Inputs, input{Name: "disk", ID: numbered("disk", i), Label: fmt.Sprintf("Disk %d (GiB)", i), Value: size, Kind: "number"})
 	}
-	disks.Inputs = append(disks.Inputs, input{Name: "bus", Label: "To the guest they are", Value: q.Get("bus"), Options: []option{{"", "virtio disks"}, {string(pact.BusNVMe), "NVMe disks, for which Windows needs no driver"}}})
-	nets := group{Title: "Network", More: "network card", Told: "A guest keeps its addresses on both hosts. Both need the network."}
+	disks.Inputs = append(disks.Inputs, input{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "virtio"}, {string(pact.BusNVMe), "NVMe (Windows needs no extra driver)"}}})
+	nets := group{Title: "Network", More: "network card", Told: "The guest keeps its addresses after a failover, so both hosts need the network."}
 	macs := values(q, "mac", len(values(q, "net", 1)))
 	for i, net := range values(q, "net", 1) {
 		nets.Inputs = append(nets.Inputs,
-			input{Name: "net", ID: numbered("net", i), Label: fmt.Sprintf("Network card %d is on", i), Value: net, Options: s.networkOptions(net)},
-			input{Name: "mac", ID: numbered("mac", i), Label: "Its MAC address", Value: macs[i], Help: "Empty: a new one"})
+			input{Name: "net", ID: numbered("net", i), Label: fmt.Sprintf("NIC %d network", i), Value: net, Options: s.networkOptions(net)},
+			input{Name: "mac", ID: numbered("mac", i), Label: "MAC address", Value: macs[i], Help: "Empty: generated"})
 	}
-	f := sheet{Button: "Create the guest", Back: "/guests", Groups: []group{
+	f := sheet{Button: "Create guest", Back: "/guests", Groups: []group{
 		{Inputs: []input{
-			{Name: "name", Label: "Name", Value: q.Get("name"), Must: true, Help: "Small letters, digits and hyphens"},
-			{Name: "memory", Label: "Memory, in GiB", Value: q.Get("memory"), Must: true, Kind: "number"},
-			{Name: "cpus", Label: "Processors", Value: q.Get("cpus"), Must: true, Kind: "number"},
+			{Name: "name", Label: "Name", Value: q.Get("name"), Must: true, Help: "Lowercase letters, digits and hyphens"},
+			{Name: "memory", Label: "Memory (GiB)", Value: q.Get("memory"), Must: true, Kind: "number"},
+			{Name: "cpus", Label: "vCPUs", Value: q.Get("cpus"), Must: true, Kind: "number"},
 		}},
 		disks, nets,
 		{Title: "Hosts", Told: strings.Join(room, " "), Inputs: []input{
-			{Name: "host", Label: "It starts on", Value: q.Get("host"), Options: first},
-			{Name: "copy", Label: "Its copy is on", Value: q.Get("copy"), Options: orNone(hosts, noCopy)},
+			{Name: "host", Label: "Primary host", Value: q.Get("host"), Options: first},
+			{Name: "copy", Label: "Replica host", Value: q.Get("copy"), Options: orNone(hosts, noCopy)},
 		}},
-		{Title: "Start", Inputs: []input{
-			{Name: "os", Label: "It runs", Value: q.Get("os"), Options: []option{{"", "Linux, or something else"}, {osWindows, "Windows"}}},
-			{Name: "boot", Label: "It boots", Value: q.Get("boot"), Options: []option{{bootDisk, "from disk or medium (UEFI)"}, {bootKernel, "a kernel that lies on its hosts"}}},
-			{Name: "screen", Label: "A screen, a keyboard and a mouse (Windows always gets them)", Value: q.Get("screen"), Kind: "check"},
-			{Name: "medium", Label: "Installation medium", Value: q.Get("medium"), Help: "An ISO image at the same place on each host, like /srv/debian-12.iso. Empty: none"},
-			{Name: "second", Label: "Second medium", Value: q.Get("second"), Help: "For Windows, the image with virtio's drivers. Empty: none"},
+		{Title: "Boot", Inputs: []input{
+			{Name: "os", Label: "Operating system", Value: q.Get("os"), Options: []option{{"", "Linux or other"}, {osWindows, "Windows"}}},
+			{Name: "boot", Label: "Boot from", Value: q.Get("boot"), Options: []option{{bootDisk, "disk or CD-ROM (UEFI)"}, {bootKernel, "a kernel file on the hosts"}}},
+			{Name: "screen", Label: "Screen, keyboard and mouse (always enabled for Windows)", Value: q.Get("screen"), Kind: "check"},
+			{Name: "medium", Label: "Installation ISO image", Value: q.Get("medium"), Help: "Same path on each host, such as /srv/debian-12.iso. Empty: none"},
+			{Name: "second", Label: "Second ISO image", Value: q.Get("second"), Help: "For Windows, the virtio driver ISO. Empty: none"},
 			{Name: "secure_boot", Label: "Secure Boot", Value: q.Get("secure_boot"), Kind: "check"},
-			{Name: "tpm", Label: "A TPM 2.0", Value: q.Get("tpm"), Kind: "check", Help: "BitLocker and Windows 11 need one. Each host needs the package swtpm"},
-			{Name: "start", Label: "Start it at once", Value: q.Get("start"), Kind: "check"},
+			{Name: "tpm", Label: "TPM 2.0", Value: q.Get("tpm"), Kind: "check", Help: "Required for BitLocker and Windows 11. Each host needs the swtpm package"},
+			{Name: "start", Label: "Start after creation", Value: q.Get("start"), Kind: "check"},
 		}},
-		{Title: "Kernel", Folded: true, Told: "Only for a guest that boots a kernel of its hosts. The files have the same place on each.", Inputs: []input{
+		{Title: "Kernel", Folded: true, Told: "For direct kernel boot only. The files must have the same path on each host.", Inputs: []input{
 			{Name: "kernel", Label: "Kernel", Value: q.Get("kernel")}, {Name: "initrd", Label: "Initial RAM disk", Value: q.Get("initrd")}, {Name: "cmdline", Label: "Command line", Value: q.Get("cmdline")},
 		}},
-		{Title: "More", Folded: true, Inputs: []input{
-			{Name: "objective", Label: "Minutes without protection in a month", Value: q.Get("objective"), Kind: "number", Help: "There is an alarm when it was more. Empty: none"},
-			{Name: "clock", Label: "Its hardware clock shows", Value: q.Get("clock"), Options: []option{{"", "what suits its system"}, {pact.ClockUTC, "universal time"}, {pact.ClockLocal, "local time"}}},
-			{Name: "cpu", Label: "Processor that it sees", Value: q.Get("cpu"), Options: []option{
-				{"pair", "what all of its hosts have"}, {"host", "all that its first host has"}, {"x86-64-v2", "x86-64-v2"}, {"x86-64-v3", "x86-64-v3"}, {"x86-64-v4", "x86-64-v4"}}},
-			{Name: "mode", Label: "Answers leave", Value: q.Get("mode"), Options: []option{{string(pact.Checkpoints), "with checkpoints"}, {string(pact.Lockstep), "in lockstep where that pays, which takes processors on both hosts"}}},
-			{Name: "on_panic", Label: "After a crash", Value: q.Get("on_panic"), Options: []option{{string(pact.PanicRestart), "it boots again"}, {string(pact.PanicStop), "it is stopped"}, {string(pact.PanicKeep), "it stands still, for a dump"}}},
-			{Name: "on_poweroff", Label: "After it powers itself off", Value: q.Get("on_poweroff"), Options: []option{{string(pact.PoweroffStop), "it stays off, with an alarm"}, {string(pact.PoweroffRestart), "it is started again"}}},
-			{Name: "start_after", Label: "It starts after these guests", Value: q.Get("start_after"), Help: "Names with commas between them"},
+		{Title: "Advanced", Folded: true, Inputs: []input{
+			{Name: "objective", Label: "Allowed unprotected minutes per month", Value: q.Get("objective"), Kind: "number", Help: "An alarm is raised above this limit. Empty: no limit"},
+			{Name: "clock", Label: "Hardware clock", Value: q.Get("clock"), Options: []option{{"", "default for the operating system"}, {pact.ClockUTC, "UTC"}, {pact.ClockLocal, "local time"}}},
+			{Name: "cpu", Label: "CPU model", Value: q.Get("cpu"), Options: []option{
+				{"pair", "features common to all its hosts"}, {"host", "all features of its first host"}, {"x86-64-v2", "x86-64-v2"}, {"x86-64-v3", "x86-64-v3"}, {"x86-64-v4", "x86-64-v4"}}},
+			{Name: "mode", Label: "Replication mode", Value: q.Get("mode"), Options: []option{{string(pact.Checkpoints), "checkpoints"}, {string(pact.Lockstep), "lockstep when beneficial (uses CPUs on both hosts)"}}},
+			{Name: "on_panic", Label: "On crash", Value: q.Get("on_panic"), Options: []option{{string(pact.PanicRestart), "restart"}, {string(pact.PanicStop), "stop"}, {string(pact.PanicKeep), "pause for a memory dump"}}},
+			{Name: "on_poweroff", Label: "On guest-initiated power-off", Value: q.Get("on_poweroff"), Options: []option{{string(pact.PoweroffStop), "stay off and raise an alarm"}, {string(pact.PoweroffRestart), "restart"}}},
+			{Name: "start_after", Label: "Start after these guests", Value: q.Get("start_after"), Help: "Comma-separated names"},
 		}},
 	}}
 	wrong.at(&f)
-	o := &view{Heading: "New guest", Lead: "It gets a copy on the other host, which goes on with it when its own host dies.", Body: f}
+	o := &view{Heading: "New guest", Lead: "The guest is replicated to a second host, which takes over if the first one fails.", Body: f}
 	if wrong != nil {
-		o.Heading, o.Tone, o.status = "The guest is not created yet", careful, http.StatusBadRequest
+		o.Heading, o.Tone, o.status = "The guest was not created", careful, http.StatusBadRequest
 		if f.Against != "" { // which may have come about in part, or later
-			o.Heading = "This did not work"
+			o.Heading = "The request failed"
 		}
 	}
 	return o
@@ -136,7 +136,7 @@ func takeCreate(v *visit, q url.Values) (string, *view, error) {
 		page := "/guests/" + url.PathEscape(body.Name)
 		if err == nil && len(made.Warnings) > 0 {
 			told := offer{Title: "New guest", Answer: strings.Join(made.Warnings, "\n"), Page: page}
-			return "", &view{Heading: "The guest is created, and will not have all that it needs", Tone: careful, Body: told, form: "order"}, nil
+			return "", &view{Heading: "The guest was created with warnings", Tone: careful, Body: told, form: "order"}, nil
 		}
 		if err == nil {
 			return page, nil, nil
@@ -161,7 +161,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	s.MemoryBytes, err = gibibytes(text("memory"), pact.MaxMemoryBytes)
 	wrong.add("memory", err)
 	if s.CPUs, err = strconv.Atoi(text("cpus")); err != nil || s.CPUs < 1 || s.CPUs > pact.MaxCPUs {
-		wrong.add("cpus", fmt.Errorf("a guest has 1 to %d processors", pact.MaxCPUs))
+		wrong.add("cpus", fmt.Errorf("a guest must have 1 to %d vCPUs", pact.MaxCPUs))
 	}
 	for i, size := range q["disk"] {
 		if size = strings.TrimSpace(size); size == "" {
@@ -187,7 +187,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	case s.Hosts[0] == anyHost:
 		s.Hosts, r.Pool = nil, &console.Rule{}
 	case other == s.Hosts[0]:
-		wrong.add("copy", errors.New("a copy on the same host dies with it: choose another one"))
+		wrong.add("copy", errors.New("the replica must be on a different host than the primary"))
 	case other != "":
 		s.Hosts = append(s.Hosts, other)
 	}
@@ -203,14 +203,14 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	s.Kernel, s.Initrd, s.Cmdline = text("kernel"), text("initrd"), q.Get("cmdline")
 	switch kernel := q.Get("boot") == bootKernel; {
 	case !kernel && s.Kernel+s.Initrd+s.Cmdline != "":
-		wrong.add("boot", errors.New("a kernel is given below, which UEFI does not use: choose the kernel here, or empty its fields"))
+		wrong.add("boot", errors.New("UEFI does not use the kernel specified below: select kernel boot, or clear the kernel fields"))
 	case !kernel:
 		s.Firmware = pact.FirmwareUEFI
 		if len(s.Disks) == 0 && s.CDROM.Medium == "" {
-			wrong.add(numbered("disk", 0), errors.New("without a disk or a medium there is nothing to boot from"))
+			wrong.add(numbered("disk", 0), errors.New("nothing to boot from: add a disk or an ISO image"))
 		}
 	case s.Kernel == "":
-		wrong.add("kernel", errors.New("give the kernel's file on the hosts, like /srv/vmlinuz"))
+		wrong.add("kernel", errors.New("enter the kernel's path on the hosts, such as /srv/vmlinuz"))
 	default:
 		wrong.add("kernel", names.File(s.Kernel))
 		if s.Initrd != "" {
@@ -228,7 +228,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	s.OnPoweroff = pact.PoweroffPolicy(q.Get("on_poweroff")).Stored()
 	s.Clock, s.OnPanic, s.StartAfter = pact.ClockFor(q.Get("clock"), s.CPU.HyperV), pact.PanicPolicy(q.Get("on_panic")), split(q.Get("start_after"))
 	if s.Screen = q.Get("screen") != "" || s.NeedsScreen(); s.Screen && s.Firmware == "" {
-		wrong.add("screen", errors.New("only a guest that boots through UEFI can have a screen"))
+		wrong.add("screen", errors.New("a screen requires UEFI boot"))
 	}
 	return r, rows, wrong
 }
@@ -237,7 +237,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 const osWindows = "windows"
 
 // aboutGuests are words of refusals, and the fields that they are about.
-var aboutGuests = []blamed{{"trust: ", "boot"}, {"GiB of memory", "memory"}, {"disks are to have", numbered("disk", 0)}, {"medium", "medium"}, {"initrd", "initrd"}, {"kernel", "kernel"}, {"Hyper-V", "os"}, {"processor", "cpu"}, {" CPU", "cpu"}, {"start_after", "start_after"}}
+var aboutGuests = []blamed{{"trust: ", "boot"}, {"GiB of memory", "memory"}, {"the guest's disks", numbered("disk", 0)}, {"medium", "medium"}, {"ISO image", "medium"}, {"initrd", "initrd"}, {"kernel", "kernel"}, {"Hyper-V", "os"}, {"processor", "cpu"}, {"vCPUs", "cpus"}, {" CPU", "cpu"}, {"start_after", "start_after"}}
 
 // blame finds the fields that the API's refusal is about.
 func blame(e *console.Error, rows map[string][]string, q url.Values) faults {
@@ -253,7 +253,7 @@ func blame(e *console.Error, rows map[string][]string, q url.Values) faults {
 		id := ""
 		for what, fields := range rows {
 			for i, field := range fields {
-				if strings.Contains(line, fmt.Sprintf("%s %d: ", what, i)) {
+				if strings.Contains(line, fmt.Sprintf("%s %d: ", what, i)) || strings.Contains(line, fmt.Sprintf("%s %d: ", choiceLabel(what), i)) {
 					id = field
 				}
 			}
@@ -261,7 +261,7 @@ func blame(e *console.Error, rows map[string][]string, q url.Values) faults {
 		switch {
 		case id != "":
 		case e.Code == console.CodeExists:
-			id, line = "name", "there is a guest of this name already"
+			id, line = "name", "a guest with this name already exists"
 		default:
 			id = fieldOf(line, about)
 		}
@@ -276,11 +276,11 @@ func gibibytes(text string, most uint64) (uint64, error) {
 	shift, known := map[string]uint{"": 30, "M": 20, "G": 30, "T": 40}[strings.ToUpper(strings.TrimRight(strings.TrimSpace(text[len(digits):]), "iBb"))]
 	n, err := strconv.ParseFloat(strings.Replace(digits, ",", ".", 1), 64)
 	if err != nil || !known || !(n > 0 && n <= 1e9) {
-		return 0, errors.New("give a number of GiB, like 4 or 0.5")
+		return 0, errors.New("enter a size in GiB, such as 4 or 0.5")
 	}
 	bytes := n * float64(uint64(1)<<shift)
 	if bytes > float64(most) || bytes < pact.LeastMemoryBytes {
-		return 0, fmt.Errorf("%s are possible at most, and 1 MiB at least", size(most))
+		return 0, fmt.Errorf("the size must be between 1 MiB and %s", size(most))
 	}
 	return (uint64(bytes) + pact.PageBytes - 1) / pact.PageBytes * pact.PageBytes, nil
 }

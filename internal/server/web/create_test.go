@@ -16,7 +16,7 @@ func TestAGuestIsCreated(t *testing.T) {
 	site := invented.Calm()
 	w := New(site, nil)
 	_, page := get(t, w, "/create")
-	for _, text := range []string{`name="memory" value="4"`, `name="disk" value="40"`, "a has 28 GiB of memory and 1.5 TiB of disk left.", "imaging, which a lacks", `<option value="lan" selected>`} {
+	for _, text := range []string{`name="memory" value="4"`, `name="disk" value="40"`, "a has 28 GiB of memory and 1.5 TiB of disk space free.", "imaging, which a lacks", `<option value="lan" selected>`} {
 		if !strings.Contains(page, text) {
 			t.Errorf("no %s in\n%s", text, page)
 		}
@@ -87,26 +87,26 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		refusal                *console.Error
 	}{
 		{"name", "Ehr DB", "name", "", nil},
-		{"memory", "many", "memory", "give a number of GiB", nil},
-		{"memory", "-4", "memory", "give a number of GiB", nil},
-		{"memory", "NaN", "memory", "give a number of GiB", nil},
+		{"memory", "many", "memory", "enter a size in GiB", nil},
+		{"memory", "-4", "memory", "enter a size in GiB", nil},
+		{"memory", "NaN", "memory", "enter a size in GiB", nil},
 		{"memory", "9000000000000", "memory", "", nil},
 		{"cpus", "65", "cpus", "1 to 64", nil},
-		{"disk", "big", "disk-0", "give a number of GiB", nil},
+		{"disk", "big", "disk-0", "enter a size in GiB", nil},
 		{"disk", "", "disk-0", "nothing to boot from", nil},
 		{"mac", "zz", "mac-0", "", nil},
-		{"copy", "b", "copy", "dies with it", nil},
+		{"copy", "b", "copy", "on a different host", nil},
 		{"medium", "relative\x00.iso", "medium", "", nil},
 		{"kernel", "/srv/vmlinuz", "boot", "UEFI does not use", nil},
-		{"boot", "kernel", "kernel", "give the kernel", nil},
-		{"objective", "often", "objective", "no number", nil},
+		{"boot", "kernel", "kernel", "enter the kernel", nil},
+		{"objective", "often", "objective", "not a non-negative number", nil},
 		{"name", "ehr", "name", "already", console.Errorf(console.CodeExists, "it exists")},
-		{"name", "ehr", "net-0", "the MAC address", console.Errorf(console.CodeRefused, "refused: network card 0: the guest his has the MAC address 02 on lan already")},
+		{"name", "ehr", "net-0", "the MAC address", console.Errorf(console.CodeRefused, "refused: NIC 0: the guest his already has the MAC address 02 on lan")},
 		{"name", "ehr", "net-0", "no bridge", console.Errorf(console.CodeRefused, "refused: a and b: network card 0: this host has no bridge \"lan\"")},
-		{"name", "ehr", "memory", "has 1 GiB", console.Errorf(console.CodeRefused, "refused: a and b: the guest is to have 64 GiB of memory, and this host has 1 GiB")},
-		{"name", "ehr", "disk-0", "has 50 GiB", console.Errorf(console.CodeRefused, "refused: a: the guest's disks are to have 9 TiB, and the file system of /s has 50 GiB")},
+		{"name", "ehr", "memory", "has 1 GiB", console.Errorf(console.CodeRefused, "refused: a and b: the guest needs 64 GiB of memory, but this host has 1 GiB")},
+		{"name", "ehr", "disk-0", "has 50 GiB", console.Errorf(console.CodeRefused, "refused: a: the guest's disks can grow to 9 TiB, but the file system of /s has 50 GiB")},
 		{"name", "ehr", "medium", "no such file", console.Errorf(console.CodeRefused, "refused: a: no medium: no such file")},
-		{"name", "ehr", "", "no majority", console.Errorf(console.CodeNoQuorum, "no majority answers")},
+		{"name", "ehr", "", "no quorum", console.Errorf(console.CodeNoQuorum, "no quorum")},
 	} {
 		site := invented.Calm()
 		site.Refuse = c.refusal
@@ -119,7 +119,7 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		page := a.Body.String()
 		beside := `id="` + c.id + `-wrong"`
 		if c.id == "" {
-			beside = "This did not work</span>"
+			beside = "The request failed</span>"
 		}
 		_, wrong, there := strings.Cut(page, beside)
 		wrong, _, _ = strings.Cut(wrong, "</small>")

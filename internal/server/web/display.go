@@ -20,9 +20,9 @@ const inputAtOnce = 16 << 10
 
 // displayView is the page of a guest's screen. Its script fetches the picture.
 func displayView(g *console.Guest) *view {
-	o := &view{Heading: "The screen of " + g.Name, Lead: g.Name + " does not run. Its screen appears here when it starts.", Body: consoleBody{Name: g.Name, Screen: true}}
+	o := &view{Heading: "Screen of " + g.Name, Lead: g.Name + " is not running. Its screen appears here when it starts.", Body: consoleBody{Name: g.Name, Screen: true}}
 	if g.Primary != "" {
-		o.Lead = fmt.Sprintf("%s runs on %s. What it draws appears once no takeover can undo it.", g.Name, g.Primary)
+		o.Lead = fmt.Sprintf("%s is running on %s. Screen updates appear once a failover can no longer roll them back.", g.Name, g.Primary)
 	}
 	return o
 }
@@ -31,7 +31,7 @@ func displayView(g *console.Guest) *view {
 func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
 	v, err := w.visit(r)
 	if err == nil && !v.who.can(api.TypeOnScreen) {
-		err = console.Errorf(console.CodeForbidden, "the screens of guests are for operators and administrators")
+		err = console.Errorf(console.CodeForbidden, "the screen requires the operator or administrator role")
 	}
 	if err != nil {
 		e := asError(err)
@@ -74,7 +74,7 @@ func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 	if err == nil || errors.Is(err, io.EOF) {
 		err = w.run(r, api.TypeOnScreen.Request(r.PathValue("name"), q), nil)
 	} else {
-		err = console.Errorf(console.CodeInvalid, "the input can't be read: %v", err)
+		err = console.Errorf(console.CodeInvalid, "invalid input: %v", err)
 	}
 	typed(rw, r, err)
 }
@@ -82,9 +82,9 @@ func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 // screenOrder gives a guest a screen, or takes it away.
 var screenOrder = order[*console.Guest]{
 	ID: "screen", Group: hardwareGroup, Title: "Screen",
-	Notice: "%[1]s has a screen, a keyboard and a mouse, or none, once it has been stopped.",
+	Notice: "Adds or removes the screen, keyboard and mouse of %[1]s. Takes effect after its next stop.",
 	fits:   func(g *console.Guest) bool { return g.Spec.Firmware != "" },
-	Fields: []guestField{{Name: "screen", Label: "It has", Choices: []string{"a screen", "none"}, Now: func(g *console.Guest) string {
+	Fields: []guestField{{Name: "screen", Label: "Screen", Choices: []string{"a screen", "none"}, Now: func(g *console.Guest) string {
 		return map[bool]string{true: "a screen", false: "none"}[g.Assignment.Next().Screen]
 	}}},
 	call: bind(api.SetHardware, func(_ *console.Guest, q *formValues) console.SetHardwareRequest {

@@ -12,8 +12,8 @@ import (
 func TestWhichConsoleAPageShows(t *testing.T) {
 	site := invented.Night().Set("/guests/pacs", invented.WithScreen("pacs"))
 	for path, want := range map[string][]string{
-		"/guests/pacs/console": {"The screen of pacs", `data-screen="/live/screen/pacs"`, `href="/guests/pacs/serial"`},
-		"/guests/pacs/serial":  {"The console of pacs", `data-screen="/live/console/pacs"`, `href="/guests/pacs/console"`},
+		"/guests/pacs/console": {"Screen of pacs", `data-screen="/live/screen/pacs"`, `href="/guests/pacs/serial"`},
+		"/guests/pacs/serial":  {"Serial console of pacs", `data-screen="/live/console/pacs"`, `href="/guests/pacs/console"`},
 	} {
 		_, page := get(t, New(site, nil), path)
 		for _, text := range want {

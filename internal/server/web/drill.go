@@ -12,23 +12,23 @@ import (
 // The orders about drills.
 var (
 	drillOrder = order[*console.Guest]{
-		ID: "drill", Group: testsGroup, Title: "Drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
+		ID: "drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
 			return console.DrillRequest{Drill: drillOf(q)}
 		}),
-		Notice: "A fork of the copy of %[1]s runs on %[3]s, on a network that leads nowhere, and probes find out whether it answers. %[1]s stays protected.",
+		Notice: "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s stays protected.",
 		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" && g.Drill.Running() == nil },
 	}
 	stopDrillOrder = order[*console.Guest]{
-		ID: "stop-drill", Title: "Stop the drill", checked: true, call: constant(api.StopDrill, console.StopDrillRequest{}),
-		Notice: "The drill of %[1]s is broken off, and its fork is dropped. Its users notice nothing.",
+		ID: "stop-drill", tab: historyTab, Title: "Cancel drill", checked: true, call: constant(api.StopDrill, console.StopDrillRequest{}),
+		Notice: "Cancels the drill of %[1]s and discards its fork. Users are not affected.",
 		fits:   func(g *console.Guest) bool { return g.Drill.Running() != nil },
 	}
 	drillPlanOrder = order[*console.Guest]{
-		ID: "drill-plan", Group: schedulesGroup, Title: "Drills by a schedule",
-		Notice: "%[1]s is drilled at these times. There is an alarm when such a drill does not pass.",
+		ID: "drill-plan", tab: historyTab, Group: protectionGroup, Title: "Drill schedule",
+		Notice: "Runs a drill of %[1]s at these times. A scheduled drill that does not pass raises an alarm.",
 		Fields: append([]guestField{
-			{Name: "schedule", Label: "Schedule", Help: `Like "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return planNow(g).Schedule }},
-			{Name: "zone", Label: "Time zone", Help: "Like Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return planNow(g).Zone }},
+			{Name: "schedule", Label: "Schedule", Help: `For example "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return planNow(g).Schedule }},
+			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return planNow(g).Zone }},
 		}, drillFields...),
 		call: bind(api.ScheduleDrills, func(_ *console.Guest, q *formValues) console.DrillPlanRequest {
 			return console.DrillPlanRequest{Drill: drillOf(q), Schedule: q.text("schedule"), Zone: q.text("zone")}
@@ -38,15 +38,15 @@ var (
 
 // drillFields begin as the guest's usual drill.
 var drillFields = []guestField{
-	{Name: "address", Label: "The guest's address", Help: "With its network, like 10.0.0.5/24", Now: func(g *console.Guest) string { return g.Drill.Usual().Address }},
-	{Name: "probes", Label: "Probes", Help: "With spaces between them: " + drill.ProbeForms, Now: func(g *console.Guest) string { return strings.Join(g.Drill.Usual().Probes, " ") }},
-	{Name: "card", Label: "Network card with that address", Now: func(g *console.Guest) string { return strconv.Itoa(g.Drill.Usual().Card) }},
-	{Name: "from", Label: "Address from which probes come", Help: "Empty: the first one of that network", Now: func(g *console.Guest) string { return g.Drill.Usual().From }},
-	{Name: "timeout_seconds", Label: "Seconds that the drill may take", Now: func(g *console.Guest) string { return strconv.Itoa(int(g.Drill.Usual().Timeout().Seconds())) }},
-	{Name: "room_bytes", Label: "Room for what is written meanwhile, in MiB", Zero: "a quarter of its memory, at least 256", Now: func(g *console.Guest) string {
+	{Name: "address", Label: "Guest IP address", Help: "With prefix length, such as 10.0.0.5/24", Now: func(g *console.Guest) string { return g.Drill.Usual().Address }},
+	{Name: "probes", Label: "Probes", Help: "Space-separated: " + drill.ProbeForms, Now: func(g *console.Guest) string { return strings.Join(g.Drill.Usual().Probes, " ") }},
+	{Name: "card", Label: "NIC with that address", Now: func(g *console.Guest) string { return strconv.Itoa(g.Drill.Usual().Card) }},
+	{Name: "from", Label: "Probe source address", Help: "Empty: the first address of the subnet", Now: func(g *console.Guest) string { return g.Drill.Usual().From }},
+	{Name: "timeout_seconds", Label: "Timeout (seconds)", Now: func(g *console.Guest) string { return strconv.Itoa(int(g.Drill.Usual().Timeout().Seconds())) }},
+	{Name: "room_bytes", Label: "Write buffer (MiB)", Zero: "a quarter of guest memory, at least 256", Now: func(g *console.Guest) string {
 		return strconv.FormatInt(g.Drill.Usual().RoomBytes>>20, 10)
 	}},
-	{Name: "compare_seconds", Label: "Seconds for which a fork's answers are compared with the guest's", Zero: "they are not", Now: func(g *console.Guest) string {
+	{Name: "compare_seconds", Label: "Compare the fork's replies with the guest's for (seconds)", Zero: "no comparison", Now: func(g *console.Guest) string {
 		return strconv.FormatInt(g.Drill.Usual().CompareSeconds, 10)
 	}},
 }

@@ -82,7 +82,7 @@ func wanted(q url.Values) (url.Values, error) {
 		}
 		at, err := time.ParseInLocation("2006-01-02T15:04", t, zone)
 		if err != nil {
-			return nil, console.Errorf(console.CodeInvalid, "%q is no time like 2026-12-03T02:28", t)
+			return nil, console.Errorf(console.CodeInvalid, "invalid time %q: use the format 2026-12-03T02:28", t)
 		}
 		out.Set(name, at.UTC().Format(time.RFC3339))
 	}
@@ -167,9 +167,9 @@ func lookEvents(v *visit) (*view, error) {
 	for _, name := range []string{"guest", "actor", "kind", "member", "about", "since", "until", "since_review"} {
 		p.Q[name] = q.Get(name)
 	}
-	o := &view{Heading: "What has happened", Lead: "These are the events of all machines. The newest come first."}
+	o := &view{Heading: "Event log", Lead: "Events from all members, newest first."}
 	if q.Get("since_review") != "" && q.Get("about") == "" {
-		o.Heading, o.Lead = "What has happened since the last review", "The exceptions come first."
+		o.Heading, o.Lead = "Events since the last review", "Exceptions are listed first."
 		err = p.review(v, q)
 	} else {
 		var l *eventList
@@ -181,13 +181,13 @@ func lookEvents(v *visit) (*view, error) {
 	}
 	end := p.Lists[0].end
 	if !slices.ContainsFunc(p.Lists, func(l *eventList) bool { return len(l.Lines) > 0 }) {
-		o.Heading = "No machine has seen anything like that"
+		o.Heading = "No matching events on any member"
 		if text := strings.Join(end.Warnings, ". "); text != "" {
 			o.Lead = strings.ToUpper(text[:1]) + text[1:] + "."
 		}
 	}
 	if p.Gaps, p.Review = end.Gaps(), end.Review; len(p.Gaps) > 0 {
-		o.Heading, o.Tone = "What has happened, as far as machines answer", careful
+		o.Heading, o.Tone = "Event log (incomplete)", careful
 	}
 	o.Body = p
 	return o, nil
@@ -226,7 +226,7 @@ func takeReview(v *visit, q url.Values) (string, *view, error) {
 	switch days, err := strconv.ParseUint(q.Get("days"), 10, 16); {
 	case q.Get("days") == "":
 	case err != nil:
-		return "", nil, console.Errorf(console.CodeInvalid, "%q is no number of days. Nothing was recorded.", q.Get("days"))
+		return "", nil, console.Errorf(console.CodeInvalid, "%q is not a number of days. Nothing was recorded.", q.Get("days"))
 	case days == 0:
 		r.NextSeconds = -1
 	default:

@@ -19,7 +19,7 @@ func TestEventsAreRead(t *testing.T) {
 	}{
 		{"fault", invented.M{"reason": `this host has no bridge "vmbr0"`, "what": "a process could not be started"},
 			`<summary>ehr on a: a process could not be started: this host has no bridge &#34;vmbr0&#34;</summary>`},
-		{"order-outcome", invented.M{"what": "switchover", "from": "a", "to": "b", "address": "10.0.0.7", "outcome": "done"}, "<summary>ada moved ehr from a to b, from 10.0.0.7</summary>"},
+		{"order-outcome", invented.M{"what": "switchover", "from": "a", "to": "b", "address": "10.0.0.7", "outcome": "done"}, "<summary>ada switched over ehr from a to b, from 10.0.0.7</summary>"},
 		{"operator-order", invented.M{"what": "stop", "order_id": "5f1c"}, `<dt>order_id</dt> <dd>5f1c</dd><dt>what</dt> <dd>stop</dd></dl><a href="/events?order=5f1c">`},
 		{"operator-order", invented.M{"what": "create", "cpu_model": strings.Repeat("x", 9000), "cpus": 2}, "xx…</dd><dt>cpus</dt> <dd>2</dd>"},
 		{"daemon-start", invented.M{"count": 3, "first": "2026-12-22T22:04:45Z", "last": "2026-12-22T22:06:00Z"}, `2026-12-22 22:04:45 UTC</time> to <time datetime="2026-12-22T22:06:00Z" data-dated="seconds">2026-12-22 22:06:00 UTC</time>)</summary>`},
@@ -33,14 +33,14 @@ func TestEventsAreRead(t *testing.T) {
 
 // A filter that names no guest is told apart from a guest to which nothing has happened, and both from a machine that does not answer.
 func TestEventsThatAreNotThere(t *testing.T) {
-	const nothing = "No machine has seen anything like that"
+	const nothing = "No matching events on any member"
 	for _, c := range []struct {
 		end           invented.M
 		heading, says string
 	}{
 		{invented.M{"warnings": []string{`there is no guest "her"`}}, nothing, "There is no guest &#34;her&#34;."},
-		{nil, nothing, "These are the events of all machines."},
-		{invented.M{"logs": []invented.M{{"name": "a", "missing": "it does not answer"}}}, "as far as machines answer", "The events of a are missing: it does not answer"},
+		{nil, nothing, "Events from all members,"},
+		{invented.M{"logs": []invented.M{{"name": "a", "missing": "it is not responding"}}}, "Event log (incomplete)", "The events of a are missing: it is not responding"},
 		{invented.M{"older": true}, nothing, `href="/events?before=b%3A4101&amp;guest=her"`},
 	} {
 		site := invented.Calm().Set("/history", invented.History(c.end))

@@ -179,7 +179,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		}
 		for _, role := range access.Roles {
 			site.Set("/session", invented.M{"name": "x", "role": role})
-			if _, page := get(t, New(site, nil), g.on); strings.Contains(page, g.offered) != slices.Contains(may, role) {
+			if page := withTabs(t, New(site, nil), g.on); strings.Contains(page, g.offered) != slices.Contains(may, role) {
 				t.Errorf("%s: %s offers it to a user with the role %s: %v", pattern, g.on, role, !slices.Contains(may, role))
 			}
 		}

@@ -21,9 +21,9 @@ func lookEvidence(v *visit) (*view, error) {
 	}
 	p := evidence.Page{Report: r, Shown: r.Of(term)}
 	if asked != "" && (term == 0 || p.Shown == nil) {
-		return nil, &console.Error{Code: codeNoPage, Message: "No takeover or switchover has begun that term."}
+		return nil, &console.Error{Code: codeNoPage, Message: "No failover or switchover started that term."}
 	}
-	o := &view{Heading: "Evidence for " + name, Lead: "No takeover and no switchover of it is recorded.", Tone: quiet, Zone: "UTC", Body: p} // it is printed, and read elsewhere
+	o := &view{Heading: "Evidence for " + name, Lead: "No failover or switchover is recorded for this guest.", Tone: quiet, Zone: "UTC", Body: p} // it is printed, and read elsewhere
 	if p.Shown != nil {
 		o.Lead = p.Shown.Summary
 		o.Tone = map[evidence.Basis]tone{evidence.Measured: well, evidence.Rule: quiet, evidence.Unknown: careful, evidence.Contradicted: act}[p.Shown.Move.Basis]

@@ -12,9 +12,10 @@ import (
 func TestEvidenceIsShown(t *testing.T) {
 	w := New(invented.Night().WithPast(time.Now()).WithEvidence("ehr-web", time.Now()), nil)
 	for page, has := range map[string][]string{
-		"/guests/ehr-web":                 {`href="/guests/ehr-web/evidence"`, `/do/test-move"`},
-		"/guests/ehr-web/evidence":        {"from b to a", "This is no measurement", "&lt;b&gt;stream", `evidence?term=5"`, "by a drill, which passed"},
-		"/guests/ehr-web/evidence?term=5": {"None, by measurement", "output had left is 812003"},
+		"/guests/ehr-web":                 {`/do/test-move"`},
+		"/guests/ehr-web/history":         {`href="/guests/ehr-web/evidence"`},
+		"/guests/ehr-web/evidence":        {"from b to a", "This is not a measurement", "&lt;b&gt;stream", `evidence?term=5"`, "by a drill, which passed"},
+		"/guests/ehr-web/evidence?term=5": {"None, by measurement", "released output up to epoch 812003"},
 	} {
 		_, text := get(t, w, page)
 		for _, want := range has {

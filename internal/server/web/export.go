@@ -6,6 +6,6 @@ import (
 )
 
 var stopExportOrder = order[*console.Guest]{
-	ID: "export-stop", Title: "End the export", fits: func(g *console.Guest) bool { return g.Exported() != nil }, checked: true, call: constant(api.StopExport, console.BackupOrder{}),
-	Notice: "The disks of %[1]s can't be read over NBD any more. A backup program that reads them is ended, and its backup is not whole.",
+	ID: "export-stop", tab: backupsTab, Title: "Stop export", fits: func(g *console.Guest) bool { return g.Exported() != nil }, checked: true, call: constant(api.StopExport, console.BackupOrder{}),
+	Notice: "Stops serving the disks of %[1]s over NBD. A backup program that is reading them is terminated, leaving its backup incomplete.",
 }

@@ -26,7 +26,7 @@ func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
 	v, err := w.visit(r)
 	if err == nil {
 		if err = r.ParseForm(); err != nil {
-			err = console.Errorf(console.CodeInvalid, "The form can't be read (%v). Nothing was done.", err)
+			err = console.Errorf(console.CodeInvalid, "Invalid form data (%v). Nothing was changed.", err)
 		}
 	}
 	next, answer := "", (*view)(nil)

@@ -64,6 +64,7 @@ type guestBody struct {
 	Screen           bool // it has one
 	Silent           bool // it runs, and has written nothing to its serial console
 	SyncDone, SyncOf uint64
+	RestorePoints    pointList
 }
 
 // Down says that nobody runs the guest: Primary is where it ran last.
@@ -73,18 +74,19 @@ func (b *guestBody) Down() bool { return health.IsDown(b.State) }
 func (b *guestBody) Band() any { return band(b.Day, b.DayFrom, b.DayTo) }
 
 const (
-	marksShown   = 12
+	marksShown   = 50
 	consoleShown = 1500 // bytes
 )
 
-func lookGuest(v *visit) (*view, error) {
+// loadGuest loads what all tabs need.
+func loadGuest(v *visit, tab guestTab) (*guestBody, error) {
 	name := v.PathValue("name")
 	at := "/guests/" + url.PathEscape(name)
 	g, err := shared[*console.Guest](v, at)
 	if err != nil {
 		return nil, err
 	}
-	b := &guestBody{Guest: g, Do: ofGuests.offered(g, v.who, false), Settings: ofGuests.offered(g, v.who, true)}
+	b := &guestBody{Guest: g, Do: tab.offers(ofGuests.offered(g, v.who, false)), Settings: tab.offers(ofGuests.offered(g, v.who, true))}
 	ready, err := v.readiness()
 	if err != nil {
 		return nil, err
@@ -105,6 +107,12 @@ func lookGuest(v *visit) (*view, error) {
 		silent := a.Code == alarms.VoterSilent || a.Code == alarms.StandbySilent
 		return a.Guest != name && !(silent && slices.Contains(g.Spec.Hosts, a.Host))
 	})
+	return b, nil
+}
+
+// summary adds what only the summary tab shows.
+func (b *guestBody) summary(v *visit, at string) {
+	g := b.Guest
 	b.past(v, at)
 	b.Load = v.guestLoadNow(g)
 	for _, p := range g.Processes {
@@ -118,7 +126,6 @@ func lookGuest(v *visit) (*view, error) {
 		b.Console = strings.TrimSpace(screen(log.Text))
 		b.Silent = err == nil && b.Console == "" && runs(g)
 	}
-	return &view{Heading: fmt.Sprintf("%s %s", name, is(g.State, b.Ready.Ready)), Lead: b.lead(), Tone: b.Tone, Body: b}, nil
 }
 
 // is says a guest's state as the end of a sentence.
@@ -127,15 +134,15 @@ func is(state string, ready bool) string {
 	case ready:
 		return "is protected"
 	case state == health.Solo:
-		return "runs without protection"
+		return "is running unprotected"
 	case state == health.Syncing:
-		return "runs, and its new copy is being made"
+		return "is running, and its replica is synchronizing"
 	case state == health.Deciding:
-		return "waits for a decision"
+		return "is waiting for a cluster decision"
 	case state == health.Switching:
-		return "is moving to the other host"
+		return "is switching over"
 	case state == health.Unknown:
-		return "is out of sight"
+		return "is in an unknown state"
 	}
 	return "is " + state
 }

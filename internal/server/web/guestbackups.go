@@ -32,19 +32,19 @@ const readBack, notReadBack = "is read back", "is not read back"
 
 var (
 	setPlanOrder = order[*console.Guest]{
-		ID: "backup-plan", Group: schedulesGroup, Title: "Plan for backups", call: bind(api.SetBackupPlan, planBody),
-		Notice: "%[1]s is backed up at these times, by the host with its replica if it has one. Older backups of the plan are deleted. There is an alarm when one is overdue.",
+		ID: "backup-plan", Group: schedulesGroup, Title: "Backup plan", call: bind(api.SetBackupPlan, planBody),
+		Notice: "Backs up %[1]s at these times, on the replica's host if there is one. Backups beyond the retention count are deleted. An overdue backup raises an alarm.",
 		Fields: []guestField{
-			{Name: "when", Label: "When", Help: "Like " + schedule.Forms, Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.When })},
-			{Name: "zone", Label: "Time zone", Help: "Like Europe/Berlin. Empty: UTC", Now: ofPlan(func(p *console.BackupPlan) any { return p.Zone })},
-			{Name: "directory", Label: "Directory", Help: "Best on a file server that both hosts have mounted", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Directory })},
-			{Name: "host", Label: "The only host that has it", Help: "Empty: both have it", Now: ofPlan(func(p *console.BackupPlan) any { return p.Host })},
-			{Name: "keep", Label: "Backups to keep", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Keep })},
-			{Name: "full_every", Label: "Backups in a series", Help: "The first one has the whole disks", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.FullEvery })},
-			{Name: "overdue", Label: "Minutes until a backup is overdue", Must: true, Now: ofPlan(func(p *console.BackupPlan) any {
+			{Name: "when", Label: "Schedule", Help: "For example " + schedule.Forms, Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.When })},
+			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: ofPlan(func(p *console.BackupPlan) any { return p.Zone })},
+			{Name: "directory", Label: "Directory", Help: "Preferably a network share mounted on both hosts", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Directory })},
+			{Name: "host", Label: "Only on this host", Help: "Empty: both hosts have the directory", Now: ofPlan(func(p *console.BackupPlan) any { return p.Host })},
+			{Name: "keep", Label: "Retention (number of backups)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Keep })},
+			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.FullEvery })},
+			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
 			})},
-			{Name: "check", Label: "Each backup", Choices: []string{notReadBack, readBack}, Now: ofPlan(func(p *console.BackupPlan) any {
+			{Name: "check", Label: "Verify each backup", Choices: []string{notReadBack, readBack}, Now: ofPlan(func(p *console.BackupPlan) any {
 				if p.Check {
 					return readBack
 				}
@@ -53,17 +53,17 @@ var (
 		},
 	}
 	removePlanOrder = order[*console.Guest]{
-		ID: "no-backup-plan", Group: copiesGroup, Title: "End the plan for backups", fits: hasPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
-		Notice: "%[1]s is not backed up any more, and no alarm tells of that. The backups that it has stay.",
+		ID: "no-backup-plan", Group: copiesGroup, Title: "Remove backup plan", fits: hasPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
+		Notice: "Stops scheduled backups of %[1]s and their overdue alarm. Existing backups are kept.",
 	}
 	runPlanOrder = order[*console.Guest]{
 		ID: "backup-run", Group: copiesGroup, Title: "Back up now", checked: true, call: constant(api.RunBackupPlan, console.BackupOrder{}),
-		Notice: "%[1]s is backed up as its plan says, without waiting for its time. The backup counts among those that are kept.",
+		Notice: "Runs the backup plan of %[1]s now. The backup counts toward retention.",
 		fits:   func(g *console.Guest) bool { return (runs(g) || stopped(g)) && hasPlan(g) && !backsUp(g) },
 	}
 	stopBackupOrder = order[*console.Guest]{
-		ID: "backup-stop", Title: "Stop the backup", fits: backsUp, checked: true, call: constant(api.StopBackup, console.BackupOrder{}),
-		Notice: "The backup of %[1]s that is under way is given up. Earlier ones stay. A plan makes the next one at its time.",
+		ID: "backup-stop", tab: backupsTab, Title: "Cancel backup", fits: backsUp, checked: true, call: constant(api.StopBackup, console.BackupOrder{}),
+		Notice: "Cancels the running backup of %[1]s. Earlier backups and the schedule are not affected.",
 	}
 )
 
@@ -71,7 +71,7 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 	whole := func(name string, unit float64) int {
 		n, err := measure(q.Values, name, unit)
 		if err != nil || n < 1 || n != math.Trunc(n) { // the API takes 0 for the default
-			q.reject("%q is no whole number from 1 on", q.Get(name))
+			q.reject("%q is not a positive integer", q.Get(name))
 		}
 		return int(n)
 	}

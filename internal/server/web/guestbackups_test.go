@@ -17,9 +17,9 @@ var planForm = url.Values{"when": {"daily 02:00"}, "directory": {" /srv "}, "kee
 func TestPagesShowBackups(t *testing.T) {
 	w := New(invented.Calm().WithPast(time.Now()), nil)
 	for path, c := range map[string]struct{ has, not string }{
-		"/guests/ehr-db":                {`<progress max="100" value="25" aria-label="backed up">|/do/backup-stop|ehr-db.0012.2026-11-29|keeps 30`, "/do/backup-run"},
-		"/guests/ehr-web":               {"/do/backup-run|/do/no-backup-plan|read back", "/do/backup-stop"},
-		"/guests/ris":                   {"/do/backup-plan", `id="backups"`},
+		"/guests/ehr-db/backups":        {`<progress max="100" value="25" aria-label="backed up">|/do/backup-stop|ehr-db.0012.2026-11-29|30 backups in`, "/do/backup-run"},
+		"/guests/ehr-web/backups":       {"/do/backup-run|/do/no-backup-plan|, verified", "/do/backup-stop"},
+		"/guests/ris/backups":           {"/do/backup-plan|has no backup plan", "Last successful"},
 		"/guests/ehr-db/do/backup-plan": {`value="30"|value="360"|value="Europe/Berlin"`, `value="14"`},
 		"/guests/ris/do/backup-plan":    {`value="14"`, `value="30"`},
 	} {

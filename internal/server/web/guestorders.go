@@ -65,91 +65,93 @@ func agentSaid(g *console.Guest, said json.RawMessage) (*view, string, error) {
 		}
 	}
 	pretty, err := json.MarshalIndent(a.Answer, "", "  ")
-	return &view{Heading: fmt.Sprintf("The agent of %s has answered", g.Name), Tone: well}, string(pretty), err
+	return &view{Heading: fmt.Sprintf("The guest agent of %s responded", g.Name), Tone: well}, string(pretty), err
 }
 
 // orders are all of them, in the order in which they are shown.
 var orders = []order[*console.Guest]{
-	{ID: "start", Title: "Start", Notice: "%[1]s boots. It is protected as soon as its copy is complete.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
-	{ID: "resume", Title: "Resume", Notice: "%[1]s goes on where it stood still. It is protected as soon as its copy is complete.",
+	{ID: "start", Title: "Start", Notice: "Boots %[1]s. It is protected once its replica is synchronized.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
+	{ID: "resume", Title: "Resume", Notice: "Resumes %[1]s from its saved state. It is protected once its replica is synchronized.",
 		fits: func(g *console.Guest) bool { return suspended(g) && !waits(g) }, checked: true, call: constant(api.ResumeGuest, console.ResumeRequest{Wait: noWait})},
-	{ID: "switchover", Title: "Move to the other host", Notice: "%[1]s goes on from %[3]s. Connections stay, and clients wait for some milliseconds.",
+	{ID: "switchover", keywords: "move migrate failover", Title: "Switch over", Notice: "Moves %[1]s to %[3]s. Connections stay open; clients see a pause of some milliseconds.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, foresee: consequences, call: constant(api.Switchover, console.SwitchoverRequest{Wait: noWait})},
-	{ID: "protect", Title: "Make a new copy", Notice: "The other host gets a copy of %[1]s again. Its users notice nothing.",
+	{ID: "protect", Title: "Protect", Notice: "Creates a new replica of %[1]s on the other host. Users are not affected.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica == "" && len(g.Spec.Hosts) > 1 }, checked: true, call: constant(api.ProtectGuest, console.ProtectRequest{Wait: noWait})},
-	{ID: "stop", Title: "Stop", Notice: "%[1]s is shut down as by its power button. Its users lose it until it is started again.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
-	{ID: "call-off", Title: "Don't start it", Notice: "%[1]s does not run now, and is not started either until somebody orders that again.", fits: waits, checked: true, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
-	{ID: "leave-off", Title: "Leave it off", Notice: "%[1]s stopped without an order. This confirms the stop: the alarm ends, and no more downtime is counted.",
+	{ID: "stop", keywords: "shutdown", Title: "Stop", Notice: "Shuts down %[1]s with the ACPI power button. It is unavailable until you start it again.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
+	{ID: "call-off", Title: "Cancel start", Notice: "%[1]s is not running, and stays stopped until you start it again.", fits: waits, checked: true, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
+	{ID: "leave-off", Title: "Confirm stop", Notice: "%[1]s stopped unexpectedly. Confirming the stop clears the alarm and stops counting downtime.",
 		fits: func(g *console.Guest) bool { return stopped(g) && g.Assignment.Halted != "" }, checked: true, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
-	{ID: "reset", Group: powerGroup, Title: "Restart at once", Notice: "%[1]s boots again as by its reset button. Whatever it has not saved is lost, and its users wait until it is up.", Typed: true, fits: runs, checked: true, call: constant(api.ResetGuest, console.ResetRequest{})},
-	{ID: "suspend", Group: powerGroup, Title: "Suspend", Notice: "%[1]s stands still, and its hosts save its memory. Its users lose it until it is resumed.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.SuspendGuest, console.SuspendRequest{Wait: noWait})},
-	{ID: "kill", Group: powerGroup, Title: "Stop by force", Notice: "%[1]s is stopped at once, as by pulling its plug. Whatever it has not saved is lost.", Typed: true, fits: runs,
+	{ID: "reset", keywords: "restart reboot", Group: powerGroup, Title: "Reset", Notice: "Hard-resets %[1]s. Unsaved data is lost, and it is unavailable until it has booted.", Typed: true, fits: runs, checked: true, call: constant(api.ResetGuest, console.ResetRequest{})},
+	{ID: "suspend", Group: powerGroup, Title: "Suspend", Notice: "Pauses %[1]s and saves its memory on its hosts. It is unavailable until you resume it.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.SuspendGuest, console.SuspendRequest{Wait: noWait})},
+	{ID: "kill", Group: powerGroup, Title: "Force stop", Notice: "Powers off %[1]s immediately. Unsaved data is lost.", Typed: true, fits: runs,
 		call: constant(api.StopGuest, console.StopRequest{Force: true, Wait: noWait})},
-	{ID: "discard-memory", Group: powerGroup, Title: "Discard its memory", Notice: "%[1]s is stopped, as if its plug had been pulled. Whatever it has not saved to its disks is lost.", Typed: true, fits: suspended,
+	{ID: "discard-memory", Group: powerGroup, Title: "Discard saved memory", Notice: "Leaves %[1]s stopped, as after a power loss. Data not written to its disks is lost.", Typed: true, fits: suspended,
 		call: bind(api.DiscardMemory, func(g *console.Guest, _ *formValues) console.DiscardMemoryRequest {
 			return console.DiscardMemoryRequest{Confirm: g.Name}
 		})},
-	{ID: "start-from", Group: powerGroup, Title: "Start from an old copy", Typed: true, fits: func(g *console.Guest) bool { return !runs(g) && !suspended(g) },
-		Notice: "%[1]s starts from a disk copy that may lack its last writes. What is missing there is lost for good. Do this only if the host with the current copy does not come back.",
+	{ID: "start-from", Group: powerGroup, Title: "Force start from an outdated disk copy", Typed: true, fits: func(g *console.Guest) bool { return !runs(g) && !suspended(g) },
+		Notice: "Starts %[1]s from a disk copy that may lack the latest writes. Those writes are lost permanently. " +
+			"Use this only if the host with the current disk copy cannot be recovered.",
 		Fields: []guestField{
-			{Name: "host", Label: "Host whose copy is used", Must: true},
-			{Name: "accept_loss", Label: "Which loss you accept, in your words, for the event log", Must: true},
-			{Name: "hosts_off", Label: "Hosts that are switched off, you are certain", Help: "Names with commas between them"},
-			{Name: "accept_inconsistent", Label: "A copy that was being filled", Choices: []string{"is refused", "is accepted"}},
+			{Name: "host", Label: "Use the disk copy on host", Must: true},
+			{Name: "accept_loss", Label: "Describe the data loss you accept (for the event log)", Must: true},
+			{Name: "hosts_off", Label: "Hosts you have confirmed are powered off", Help: "Comma-separated names"},
+			{Name: "accept_inconsistent", Label: "Partly synchronized disk copy", Choices: []string{"is refused", "is accepted"}},
 		},
 		call: bind(api.StartGuest, func(g *console.Guest, q *formValues) console.StartRequest {
 			return console.StartRequest{Host: q.text("host"), AcceptLoss: q.Get("accept_loss"), HostsOff: q.list("hosts_off"),
 				AcceptInconsistent: q.Get("accept_inconsistent") == "is accepted", Confirm: g.Name, Wait: noWait}
 		}).needs(api.AcceptLoss)},
-	{ID: "renew", Group: upkeepGroup, Title: "Change to the installed version", Notice: "%[1]s gets a new copy, which runs the program that %[3]s has now. Its users notice nothing. It is without protection until the copy is complete.",
+	{ID: "renew", Group: upkeepGroup, Title: "Upgrade to the installed version", Notice: "Replaces the replica of %[1]s with one that runs the version installed on %[3]s. Users are not affected. The guest is unprotected until the replica is synchronized.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, call: constant(api.RenewGuest, console.RenewGuestRequest{Wait: noWait})},
-	{ID: "agent", Group: upkeepGroup, Title: "Ask its agent", Notice: "The agent inside %[1]s gets a command. Frozen file systems keep programs waiting until they are thawed.", fits: runs,
+	{ID: "agent", Group: upkeepGroup, Title: "Send guest agent command", Notice: "Sends a command to the guest agent in %[1]s. Frozen file systems block applications until they are thawed.", fits: runs,
 		Fields: []guestField{{Name: "command", Label: "Command", Choices: []string{"ping", "info", "version", "freeze", "thaw", "freeze-status", "shutdown"}}}, call: bind(api.CallAgent, func(_ *console.Guest, q *formValues) console.AgentRequest {
 			return console.AgentRequest{Command: q.text("command")}
 		}), answer: agentSaid},
-	{ID: "balloon", Group: upkeepGroup, Title: "Take memory back", Notice: "%[1]s keeps only so much memory. With too little it becomes slow.", fits: runs,
-		Fields: []guestField{{Name: "memory", Label: "Memory to keep, in MiB", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(g.Spec.MemoryBytes >> 20) }}},
+	{ID: "balloon", Group: upkeepGroup, Title: "Reclaim memory", Notice: "Limits the memory of %[1]s with the balloon driver. Too little memory slows it down.", fits: runs,
+		Fields: []guestField{{Name: "memory", Label: "Target memory (MiB)", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(g.Spec.MemoryBytes >> 20) }}},
 		call: bind(api.Balloon, func(_ *console.Guest, q *formValues) console.BalloonRequest {
 			return console.BalloonRequest{MemoryBytes: uint64(q.number("memory", 1<<20))}
 		})},
 	runPlanOrder,
-	{ID: "backup", Group: copiesGroup, Title: "Back up its disks", Notice: "The disks of %[1]s are copied as of one moment, into new files on the host with its replica. Without one they are on %[2]s. If it has an agent, its file systems are frozen for a moment.",
+	{ID: "backup", Group: copiesGroup, Title: "Back up to a directory", Notice: "Writes a point-in-time backup of the disks of %[1]s to new files on the replica's host, or on %[2]s if there is no replica. " +
+		"With a guest agent, file systems are frozen briefly.",
 		fits: func(g *console.Guest) bool { return runs(g) || stopped(g) },
 		Fields: []guestField{{Name: "directory", Label: "Directory on that host", Must: true},
-			{Name: "holds", Label: "The files hold", Choices: []string{"what has changed since the last backup there", "the whole disks, as raw files"}}},
+			{Name: "holds", Label: "Backup type", Choices: []string{"what has changed since the last backup there", "the whole disks, as raw files"}}},
 		call: bind(api.StartBackup, func(_ *console.Guest, q *formValues) console.BackupRequest {
 			return console.BackupRequest{Directory: q.Get("directory"), Series: !strings.HasSuffix(q.Get("holds"), "as raw files")}
 		})},
 	stopBackupOrder, stopExportOrder,
-	{ID: "dump", Group: upkeepGroup, Title: "Write its memory to a file", Notice: "The memory of %[1]s, which stands still after a crash, is written to a new file on %[2]s.", fits: stands,
+	{ID: "dump", Group: upkeepGroup, Title: "Dump memory", Notice: "Writes the memory of %[1]s, which is paused after a crash, to a new file on %[2]s.", fits: stands,
 		Fields: []guestField{{Name: "path", Label: "File on the host", Must: true}}, call: bind(api.DumpMemory, func(_ *console.Guest, q *formValues) console.DumpRequest {
 			return console.DumpRequest{Path: q.text("path")}
 		})},
 	drillOrder, stopDrillOrder,
-	{ID: "test-move", Group: testsGroup, Title: "Move it as a test", Notice: "%[1]s goes on from %[3]s, and its evidence lists that as a test. Connections stay, and clients wait for some milliseconds.",
+	{ID: "test-move", Group: testsGroup, Title: "Test switchover", Notice: "Moves %[1]s to %[3]s and records it as a test in the guest's evidence. Connections stay open; clients see a pause of some milliseconds.",
 		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" },
-		Fields: []guestField{{Name: "drill", Label: "Which test it is", Help: "as: quarterly test, ticket 4711", Must: true}},
+		Fields: []guestField{{Name: "drill", Label: "Test description", Help: "For example: quarterly test, ticket 4711", Must: true}},
 		call: bind(api.Switchover, func(_ *console.Guest, q *formValues) console.SwitchoverRequest {
 			return console.SwitchoverRequest{Drill: q.Get("drill"), Wait: noWait}
 		})},
-	{ID: "fault", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "The process that runs %[1]s is killed, to see the other host take over. If %[1]s is not protected, its users lose it.",
+	{ID: "fault", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "Kills the process that runs %[1]s, to test failover. If %[1]s is not protected, this causes an outage.",
 		fits: runs, call: bind(api.InjectFault, func(g *console.Guest, _ *formValues) console.FaultRequest {
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: "kill"}, Confirm: g.Name}
 		})},
 
-	{ID: "hardware", Group: hardwareGroup, Title: "Memory, processors and disks", Notice: "Also while %[1]s runs disks grow at once, network cards move to other bridges, and new ones of both are plugged in. Everything else waits until it is stopped. Disks can't shrink.",
+	{ID: "hardware", Group: hardwareGroup, Title: "Memory, vCPUs, disks and NICs", Notice: "While %[1]s is running you can grow disks, move NICs to other bridges, and hot-plug disks and NICs. Other changes take effect after its next stop. Disks cannot shrink.",
 		Fields: []guestField{
-			{Name: "memory", Label: "Memory, in MiB", Must: true, Now: func(g *console.Guest) string {
+			{Name: "memory", Label: "Memory (MiB)", Must: true, Now: func(g *console.Guest) string {
 				return fmt.Sprint(cmp.Or(g.Assignment.Waiting.MemoryBytes, g.Spec.MemoryBytes) >> 20)
 			}},
-			{Name: "cpus", Label: "Processors", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
-			{Name: "disks", Label: "Sizes of its disks, in MiB", Help: "With commas between them. One more is for a new disk", Now: diskSizes},
-			{Name: "bridges", Label: "Bridges of its network cards", Help: "With commas between them. One more is for a new card", Now: bridges},
+			{Name: "cpus", Label: "vCPUs", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
+			{Name: "disks", Label: "Disk sizes (MiB)", Help: "Comma-separated. Append a size to add a disk", Now: diskSizes},
+			{Name: "bridges", Label: "NIC bridges", Help: "Comma-separated. Append a bridge to add a NIC", Now: bridges},
 		}, call: bind(api.SetHardware, hardware)},
-	{ID: "cpu", Group: hardwareGroup, Title: "Processor", Notice: "%[1]s sees another processor from its next start on.", fits: stopped,
+	{ID: "cpu", Group: hardwareGroup, Title: "CPU model", Notice: "Changes the CPU model of %[1]s at its next start.", fits: stopped,
 		Fields: []guestField{
-			{Name: "policy", Label: "Processor", Help: "pair: what all of its hosts have; host; or a level like x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }},
-			{Name: "os", Label: "It runs", Help: "Windows gets Hyper-V's clock and timers", Choices: []string{"other", osWindows}, Now: func(g *console.Guest) string {
+			{Name: "policy", Label: "CPU model", Help: "pair (features common to its hosts), host, or a level such as x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }},
+			{Name: "os", Label: "Operating system", Help: "Windows gets the Hyper-V clock and timers", Choices: []string{"other", osWindows}, Now: func(g *console.Guest) string {
 				return map[bool]string{false: "other", true: osWindows}[g.Spec.CPU.HyperV]
 			}},
 		}, call: bind(api.SetCPU, func(_ *console.Guest, q *formValues) console.SetCPURequest {
@@ -159,32 +161,32 @@ var orders = []order[*console.Guest]{
 			}
 			return r
 		})},
-	{ID: "disk-bus", Group: hardwareGroup, Title: "Kind of its disks", Notice: "After its next stop all disks of %[1]s are of this kind. It boots only if it loads their driver.",
+	{ID: "disk-bus", Group: hardwareGroup, Title: "Disk bus", Notice: "Applies to all disks of %[1]s after its next stop. The guest needs the matching driver to boot.",
 		fits:   func(g *console.Guest) bool { return len(g.Spec.Disks) > 0 },
-		Fields: []guestField{{Name: "bus", Label: "They are", Choices: []string{string(pact.BusVirtio), string(pact.BusNVMe)}, Now: diskBus}},
+		Fields: []guestField{{Name: "bus", Label: "Bus", Choices: []string{string(pact.BusVirtio), string(pact.BusNVMe)}, Now: diskBus}},
 		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) console.SetHardwareRequest {
 			return console.SetHardwareRequest{Hardware: pact.Hardware{DiskBuses: slices.Repeat([]pact.Bus{pact.Bus(q.Get("bus"))}, len(g.Spec.Disks))}}
 		})},
-	{ID: "cdrom", Group: hardwareGroup, Title: "Medium in the drive", Notice: "%[1]s finds another medium in its drive. It gets a drive only while it is stopped.",
+	{ID: "cdrom", Group: hardwareGroup, Title: "CD-ROM", Notice: "Changes the ISO image in the CD-ROM drive of %[1]s. A drive can only be added while the guest is stopped.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Drive || stopped(g) },
-		Fields: []guestField{{Name: "medium", Label: "Image, at the same place on both hosts", Help: "Empty: no medium", Now: func(g *console.Guest) string { return g.Spec.CDROM.Medium }}}, call: bind(api.SetCDROM, mediumIn(0))},
-	{ID: "cdrom-1", Group: hardwareGroup, Title: "Medium in the second drive", Notice: "%[1]s finds another medium in its second drive.",
+		Fields: []guestField{{Name: "medium", Label: "ISO image (same path on both hosts)", Help: "Empty: eject", Now: func(g *console.Guest) string { return g.Spec.CDROM.Medium }}}, call: bind(api.SetCDROM, mediumIn(0))},
+	{ID: "cdrom-1", Group: hardwareGroup, Title: "Second CD-ROM", Notice: "Changes the ISO image in the second CD-ROM drive of %[1]s.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Bus == pact.BusSATA },
-		Fields: []guestField{{Name: "medium", Label: "Image, at the same place on both hosts", Help: "Empty: no medium", Now: func(g *console.Guest) string { return g.Spec.CDROM.Second.Medium }}},
+		Fields: []guestField{{Name: "medium", Label: "ISO image (same path on both hosts)", Help: "Empty: eject", Now: func(g *console.Guest) string { return g.Spec.CDROM.Second.Medium }}},
 		call:   bind(api.SetCDROM, mediumIn(1))},
-	{ID: "hosts", Group: protectionGroup, Title: "Hosts", Notice: "%[1]s gets its copies on these hosts. A copy on a new host has to be filled first. With one host it has no copy, and ends with that host. A guest of the pool leaves it.",
-		Fields: []guestField{{Name: "hosts", Label: "Hosts, the preferred one first", Must: true, Now: func(g *console.Guest) string { return strings.Join(g.Spec.Hosts, ", ") }}}, call: bind(api.SetHosts, func(_ *console.Guest, q *formValues) console.SetHostsRequest {
+	{ID: "hosts", Group: protectionGroup, Title: "Hosts", Notice: "Sets the hosts of %[1]s. A new host needs an initial sync. With only one host there is no replica and no failover. A guest in the pool leaves the pool.",
+		Fields: []guestField{{Name: "hosts", Label: "Hosts (preferred host first)", Must: true, Now: func(g *console.Guest) string { return strings.Join(g.Spec.Hosts, ", ") }}}, call: bind(api.SetHosts, func(_ *console.Guest, q *formValues) console.SetHostsRequest {
 			return console.SetHostsRequest{Hosts: q.list("hosts"), Wait: noWait}
 		}),
 		warns: func(g *console.Guest) bool {
 			return g.Backups != nil || g.Exported() != nil || g.Drill.Running() != nil
 		}},
 	placementOrder,
-	{ID: "objective", Group: protectionGroup, Title: "Time without protection", Notice: "There is an alarm when %[1]s was unprotected or down for longer than this in a month.",
-		Fields: []guestField{{Name: "minutes", Label: "Minutes in a month", Zero: "no objective", Must: true, Now: func(g *console.Guest) string {
+	{ID: "objective", Group: protectionGroup, Title: "Protection objective", Notice: "Raises an alarm when %[1]s is unprotected or down for longer than this in a month.",
+		Fields: []guestField{{Name: "minutes", Label: "Minutes per month", Zero: "no objective", Must: true, Now: func(g *console.Guest) string {
 			return strconv.FormatFloat(float64(objectiveNow(g).UnprotectedMaxSeconds)/60, 'f', -1, 64)
 		}},
-			{Name: "maintenance", Label: "Time without protection while a host is in maintenance", Choices: []string{"does not count", "counts"}, Now: func(g *console.Guest) string {
+			{Name: "maintenance", Label: "Unprotected time during host maintenance", Choices: []string{"does not count", "counts"}, Now: func(g *console.Guest) string {
 				if objectiveNow(g).CountMaintenance {
 					return "counts"
 				}
@@ -197,20 +199,20 @@ var orders = []order[*console.Guest]{
 	drillPlanOrder,
 	screenOrder,
 	trustOrder,
-	{ID: "take-back", Group: hardwareGroup, Title: "Take back what waits", Notice: "%[1]s keeps the machine that it has, also after its next stop.",
+	{ID: "take-back", Group: hardwareGroup, Title: "Discard pending changes", Notice: "%[1]s keeps its current hardware after its next stop.",
 		fits: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
 		call: constant(api.SetHardware, console.SetHardwareRequest{Hardware: pact.Hardware{TakeBack: true}})},
-	{ID: "remove-disk", Group: hardwareGroup, Title: "Remove the last disk", Typed: true, Notice: "%[1]s loses its last disk, whose file stays on both hosts. Unmount it first: Linux lets go of a disk that is in use, too.",
+	{ID: "remove-disk", Group: hardwareGroup, Title: "Remove last disk", Typed: true, Notice: "Detaches the last disk of %[1]s. The file is kept on both hosts. Unmount it first: Linux releases a disk even while it is in use.",
 		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Disks) > 1 },
 		call: bind(api.SetHardware, func(g *console.Guest, _ *formValues) console.SetHardwareRequest {
 			return console.SetHardwareRequest{Hardware: pact.Hardware{RemoveDisks: []int{len(g.Assignment.Next().Disks) - 1}}}
 		})},
-	{ID: "remove-card", Group: hardwareGroup, Title: "Remove the last network card", Typed: true, Notice: "%[1]s loses its last network card.",
+	{ID: "remove-card", Group: hardwareGroup, Title: "Remove last NIC", Typed: true, Notice: "Removes the last NIC of %[1]s.",
 		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Nets) > 1 },
 		call: bind(api.SetHardware, func(g *console.Guest, _ *formValues) console.SetHardwareRequest {
 			return console.SetHardwareRequest{Hardware: pact.Hardware{RemoveCards: []int{len(g.Assignment.Next().Nets) - 1}}}
 		})},
-	{ID: "delete", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "%[1]s is forgotten. Its disks are moved aside on each host, not erased. Saved memory is.",
+	{ID: "delete", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
 		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, call: bind(api.DeleteGuest, func(g *console.Guest, _ *formValues) console.DeleteRequest {
 			return console.DeleteRequest{Confirm: g.Name}
 		})},

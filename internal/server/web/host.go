@@ -49,7 +49,7 @@ func lookHost(v *visit) (*view, error) {
 			if !l.Harmless {
 				o.Tone = careful
 			} else if m.Role == "witness" { // the sentence goes on as if it were lost
-				o.Heading, o.Lead = name+" answers", "If it were lost: "+l.Sentence
+				o.Heading, o.Lead = name+" is online", "If it fails: "+l.Sentence
 			}
 		}
 	}
@@ -61,8 +61,8 @@ func lookHost(v *visit) (*view, error) {
 			}
 		}
 	}
-	if m.State != m.Role && strings.Contains(m.State, "does not answer") {
-		o.Heading, o.Tone = fmt.Sprintf("%s does not answer", name), act
+	if m.State != m.Role && strings.Contains(m.State, "not responding") {
+		o.Heading, o.Tone = fmt.Sprintf("%s is not responding", name), act
 	}
 	for _, r := range rows {
 		if r.Backups.Plan.Host == name {

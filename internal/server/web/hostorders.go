@@ -31,7 +31,7 @@ func (v *visit) station() (*station, error) {
 	name := v.PathValue("name")
 	i := slices.IndexFunc(all, func(m machine) bool { return m.Name == name })
 	if i < 0 {
-		return nil, &console.Error{Code: codeNoPage, Message: "There is no such machine."}
+		return nil, &console.Error{Code: codeNoPage, Message: "No such member."}
 	}
 	s := &station{machine: all[i]}
 	for _, m := range all {
@@ -55,42 +55,43 @@ func (v *visit) station() (*station, error) {
 
 // ofMachines is what can be ordered about machines, beside maintenance.
 var ofMachines = about[*station]{
-	word: "machine", page: "/hosts/", after: "/",
+	word: "member", page: "/hosts/", after: "/",
 	name: func(s *station) string { return s.Name },
 	told: func(notice string, s *station) string { return fmt.Sprintf(notice, s.Name) },
 	find: (*visit).station,
 	orders: []order[*station]{
-		{ID: "reset", Title: "Let it in again", Notice: "The cluster keeps %[1]s out. Afterwards it may hold copies of guests again, and run them. Find out first what was wrong with it.",
+		{ID: "reset", Title: "Release from quarantine", Notice: "%[1]s is quarantined. Once released, it can run guests and replicas again. Find the cause of the fault first.",
 			fits: func(s *station) bool { return len(s.KeptOut) > 0 }, checked: true,
 			call: bind(api.ResetMember, func(*station, *formValues) console.ResetMemberRequest {
 				return console.ResetMemberRequest{}
 			})},
-		{ID: "power", Title: "Ask for its power", Notice: "The fence device of %[1]s is asked whether the machine is on. This changes nothing.",
+		{ID: "power", Title: "Query power state", Notice: "Queries the fence device of %[1]s for the power state. Changes nothing.",
 			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
 			call: bind(api.TestFence, func(s *station, _ *formValues) console.FenceTestRequest {
 				return console.FenceTestRequest{Host: s.Name}
 			})},
-		{ID: "replace", Group: machineGroup, Title: "Put another host in its place", Typed: true,
-			Notice: "All guests of %[1]s get the other host instead, while they run. Each lacks protection until its new copy is complete. Then %[1]s leaves the cluster for good.",
+		{ID: "replace", Group: machineGroup, Title: "Replace host", Typed: true,
+			Notice: "Moves all guests of %[1]s to the replacement host while they run. Each is unprotected until its new replica is synchronized. " +
+				"Then %[1]s is permanently removed from the cluster.",
 			fits:   func(s *station) bool { return s.isHost() && len(s.Others) > 0 },
-			Fields: []field[*station]{{Name: "by", Label: "Host that takes its place", Must: true, Offers: func(s *station) []string { return s.Others }}}, answer: replaced,
+			Fields: []field[*station]{{Name: "by", Label: "Replacement host", Must: true, Offers: func(s *station) []string { return s.Others }}}, answer: replaced,
 			warns: (*station).isHost,
 			call: bind(api.ReplaceMember, func(s *station, q *formValues) console.ReplaceMemberRequest {
 				return console.ReplaceMemberRequest{By: q.Get("by"), Confirm: s.Name}
 			})},
-		{ID: "off", Group: machineGroup, Title: "Switch it off at once", Typed: true, Notice: "The power of %[1]s is cut by its fence device. What runs there alone is lost until it is started elsewhere.",
+		{ID: "off", Group: machineGroup, Title: "Power off (fence)", Typed: true, Notice: "Cuts the power of %[1]s through its fence device. Guests running solo there are down until they are started elsewhere.",
 			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
-			Fields: []field[*station]{{Name: "counted", Label: "While guests count on it", Choices: []string{"it stays on", "it is switched off all the same"}}},
+			Fields: []field[*station]{{Name: "counted", Label: "If guests depend on it", Choices: []string{"it stays on", "it is switched off all the same"}}},
 			call: bind(api.TestFence, func(s *station, q *formValues) console.FenceTestRequest {
 				return console.FenceTestRequest{Host: s.Name, Off: true, EvenPrimary: q.Get("counted") == "it is switched off all the same", Confirm: s.Name}
 			})},
-		{ID: "remove", Group: machineGroup, Title: "Take it out of the cluster", Typed: true, gone: true, checked: true, foresee: consequences,
-			Notice: "%[1]s leaves the cluster for good, and can come back only as a new member. Guests notice nothing: it is refused while one needs the machine.",
+		{ID: "remove", Group: machineGroup, Title: "Remove from cluster", Typed: true, gone: true, checked: true, foresee: consequences,
+			Notice: "Permanently removes %[1]s. It can only rejoin as a new member. Guests are not affected: the request is refused while a guest needs this member.",
 			call: bind(api.RemoveMember, func(s *station, _ *formValues) console.RemoveMemberRequest {
 				return console.RemoveMemberRequest{Confirm: s.Name}
 			})},
-		{ID: "revoke", Group: machineGroup, Title: "Cut it off, as one that was stolen", Typed: true, gone: true, checked: true, foresee: consequences,
-			Notice: "All members refuse %[1]s at once, whatever it runs. To its guests this is the loss of the host: protected ones go on elsewhere, and the others end.",
+		{ID: "revoke", Group: machineGroup, Title: "Revoke (stolen or compromised)", Typed: true, gone: true, checked: true, foresee: consequences,
+			Notice: "All members reject %[1]s immediately, regardless of what runs on it. This acts like a host failure: protected guests fail over, and the others go down.",
 			call: bind(api.RemoveMember, func(s *station, _ *formValues) console.RemoveMemberRequest {
 				return console.RemoveMemberRequest{Confirm: s.Name, Revoke: true}
 			})},
@@ -103,7 +104,7 @@ func lostWithIt(said json.RawMessage) string {
 	if json.Unmarshal(said, &m) != nil || len(m.LostWithIt) == 0 {
 		return ""
 	}
-	return "Lost with it: " + strings.Join(m.LostWithIt, "; ") + "."
+	return "Guests that would go down: " + strings.Join(m.LostWithIt, "; ") + "."
 }
 
 // powerSaid tells what a fence device has answered.
@@ -113,7 +114,7 @@ func powerSaid(s *station, said json.RawMessage) (*view, string, error) {
 		return nil, "", err
 	}
 	if d.Error != "" || d.Power == "" {
-		return &view{Heading: "Nobody knows whether " + s.Name + " is on", Lead: "Its fence device has not answered.", Tone: act}, cmp.Or(d.Error, "no answer"), nil
+		return &view{Heading: "The power state of " + s.Name + " is unknown", Lead: "Its fence device did not respond.", Tone: act}, cmp.Or(d.Error, "no response"), nil
 	}
 	return &view{Heading: s.Name + " is " + d.Power, Tone: well}, d.Agent + ": " + d.Power, nil
 }
@@ -133,7 +134,7 @@ func replaced(s *station, said json.RawMessage) (*view, string, error) {
 		lines = append(lines, plain.Text(line))
 	}
 	if r.Removed {
-		return &view{Heading: s.Name + " is no member any more", Lead: r.New + " has its place.", Tone: well}, strings.Join(append(lines, "Done."), "\n"), nil
+		return &view{Heading: s.Name + " was removed from the cluster", Lead: r.New + " has replaced it.", Tone: well}, strings.Join(append(lines, "Done."), "\n"), nil
 	}
-	return &view{Heading: s.Name + " is still a member", Lead: r.Problem + ". Give the order again once that is put right.", Tone: careful}, strings.Join(append(lines, "Not complete yet."), "\n"), nil
+	return &view{Heading: s.Name + " is still a member", Lead: r.Problem + ". Fix this, then try again.", Tone: careful}, strings.Join(append(lines, "Not complete yet."), "\n"), nil
 }

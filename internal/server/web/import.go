@@ -42,15 +42,15 @@ func lookImport(v *visit) (*view, error) {
 		}
 	}
 	b := importing{Sheet: importSheet(s, q)}
-	o := &view{Heading: "Import a guest", Lead: "The disks are read from files that lie on one of its hosts, by a command that runs there. The original stays as it is. Shut it down before."}
+	o := &view{Heading: "Import a guest", Lead: "This form builds a command to run on the host that has the source files. The source VM is not modified. Shut it down first."}
 	if asked {
 		wrong := faults{}
 		b.Command = importCommand(s, q, wrong)
 		if len(wrong) > 0 {
 			b.Command = ""
-			o.Heading, o.Tone = "The command is not complete yet", careful
+			o.Heading, o.Tone = "The command is incomplete", careful
 		} else {
-			o.Heading, o.Lead, o.Tone = "Run this as root on "+q.Get("host"), "Nothing has been done yet.", ""
+			o.Heading, o.Lead, o.Tone = "Run this as root on "+q.Get("host"), "Nothing has been imported yet.", ""
 			if q.Get("what") == importImage {
 				b.After, b.Next = "Then create the guest, with a disk of the size that the command prints", "/create?"+url.Values{"name": {q.Get("name")}, "host": {q.Get("host")}}.Encode()
 			}
@@ -66,20 +66,20 @@ func importSheet(s *site, q url.Values) sheet {
 	for _, h := range s.Hosts {
 		hosts = append(hosts, option{h.Name, h.Name})
 	}
-	nets := group{Title: "Networks", Told: "What a network of the description is called here. A network that has the same name needs no line."}
+	nets := group{Title: "Networks", Told: "Map the networks of the source VM to networks here. Networks with the same name need no mapping."}
 	from, to := values(q, "from", 2), values(q, "to", 2)
 	for i := range min(len(from), len(to), 16) {
-		nets.Inputs = append(nets.Inputs, input{Name: "from", ID: numbered("from", i), Label: "In the description", Value: from[i]}, input{Name: "to", ID: numbered("to", i), Label: "Here", Value: to[i], Options: s.networkOptions(to[i])})
+		nets.Inputs = append(nets.Inputs, input{Name: "from", ID: numbered("from", i), Label: "Source network", Value: from[i]}, input{Name: "to", ID: numbered("to", i), Label: "Target network", Value: to[i], Options: s.networkOptions(to[i])})
 	}
-	return sheet{Button: "Show the command", Back: "/guests", Groups: []group{
+	return sheet{Button: "Show command", Back: "/guests", Groups: []group{
 		{Inputs: []input{
-			{Name: "name", Label: "Name of the guest", Value: q.Get("name"), Must: true, Help: "Small letters, digits and hyphens"},
-			{Name: "what", Label: "What there is", Value: q.Get("what"), Options: []option{{importMachine, "a machine"}, {importImage, "the image of a disk"}},
-				Help: "A machine of VMware, VirtualBox, libvirt, Proxmox, oVirt or Hyper-V, or a qcow2, VMDK, VHD, VHDX, VDI or raw image"},
-			{Name: "host", Label: "Host on which it lies", Value: q.Get("host"), Options: hosts},
-			{Name: "copy", Label: "Its copy is on", Value: q.Get("copy"), Options: orNone(hosts, noCopy)},
-			{Name: "file", Label: "File there", Value: q.Get("file"), Must: true, Help: "Like /srv/ehr.ova. Of a machine also its folder"},
-			{Name: "start", Label: "Start the machine at once", Value: q.Get("start"), Kind: "check"},
+			{Name: "name", Label: "Guest name", Value: q.Get("name"), Must: true, Help: "Lowercase letters, digits and hyphens"},
+			{Name: "what", Label: "Source type", Value: q.Get("what"), Options: []option{{importMachine, "virtual machine"}, {importImage, "disk image"}},
+				Help: "A VMware, VirtualBox, libvirt, Proxmox, oVirt or Hyper-V VM, or a qcow2, VMDK, VHD, VHDX, VDI or raw image"},
+			{Name: "host", Label: "Host with the source files", Value: q.Get("host"), Options: hosts},
+			{Name: "copy", Label: "Replica host", Value: q.Get("copy"), Options: orNone(hosts, noCopy)},
+			{Name: "file", Label: "Path on that host", Value: q.Get("file"), Must: true, Help: "For example /srv/ehr.ova, or the directory of a VM"},
+			{Name: "start", Label: "Start after importing a VM", Value: q.Get("start"), Kind: "check"},
 		}}, nets,
 	}}
 }
@@ -91,11 +91,11 @@ func importCommand(s *site, q url.Values, wrong faults) string {
 	wrong.add("file", names.File(file))
 	i := slices.IndexFunc(s.Hosts, func(h hostRoom) bool { return h.Name == host })
 	if i < 0 {
-		wrong.add("host", errors.New("there is no such host"))
+		wrong.add("host", errors.New("no such host"))
 		return ""
 	}
 	if !strings.HasPrefix(file, "/") {
-		wrong.add("file", errors.New("give the whole path, which begins with a slash"))
+		wrong.add("file", errors.New("enter an absolute path"))
 	}
 	if q.Get("what") == importImage {
 		dir := path.Join(s.Hosts[i].StateDir, "guests", name)
@@ -110,11 +110,11 @@ func importCommand(s *site, q url.Values, wrong faults) string {
 		switch {
 		case from[i] == "" && to[i] == "":
 		case from[i] == "":
-			wrong.add(numbered("from", i), fmt.Errorf("what is %s called in the description?", plain.Text(to[i])))
+			wrong.add(numbered("from", i), fmt.Errorf("enter the source network that maps to %s", plain.Text(to[i])))
 		case to[i] == "":
-			wrong.add(numbered("to", i), errors.New("choose the network"))
+			wrong.add(numbered("to", i), errors.New("select a network"))
 		case strings.ContainsAny(from[i], `="`) || plain.Text(from[i]) != from[i]:
-			wrong.add(numbered("from", i), errors.New("a name with = or quotes can't be given here: use the card's number, from 0 on"))
+			wrong.add(numbered("from", i), errors.New("names containing = or quotes are not supported here: use the NIC number, starting at 0"))
 		default:
 			wrong.add(numbered("to", i), names.Network(to[i]))
 			words = append(words, "--bridge", from[i]+"="+to[i])
@@ -125,7 +125,7 @@ func importCommand(s *site, q url.Values, wrong faults) string {
 	}
 	switch other := q.Get("copy"); {
 	case other == host:
-		wrong.add("copy", errors.New("a copy on the same host dies with it: choose another one"))
+		wrong.add("copy", errors.New("the replica must be on a different host than the primary"))
 	case other == "":
 		words = append(words, "--hosts", host)
 	case len(s.Hosts) > 2: // of two the command takes both by itself

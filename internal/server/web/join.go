@@ -20,12 +20,12 @@ func lookJoin(v *visit) (*view, error) {
 }
 
 func joinForm(q url.Values, wrong faults) *view {
-	f := sheet{Button: "Make a token", Back: "/", Groups: []group{{Inputs: []input{
-		{Name: "name", Label: "Name of the machine", Value: q.Get("name"), Must: true, Help: "As it will be called here. The name of a host that is lost: the new machine takes its place"},
-		{Name: "role", Label: "What it will be", Value: q.Get("role"), Options: []option{{"host", "a host, which runs guests"}, {"witness", "a witness, which only votes"}}},
+	f := sheet{Button: "Create token", Back: "/", Groups: []group{{Inputs: []input{
+		{Name: "name", Label: "Member name", Value: q.Get("name"), Must: true, Help: "Its name in the cluster. To replace a failed host, enter that host's name"},
+		{Name: "role", Label: "Role", Value: q.Get("role"), Options: []option{{"host", "host (runs guests)"}, {"witness", "witness (only votes)"}}},
 	}}}}
 	wrong.at(&f)
-	o := &view{Heading: "New machine", Lead: "It joins with a token, which is good once, for an hour. Guests notice nothing.", Body: f}
+	o := &view{Heading: "Add member", Lead: "A new member joins with a single-use token that is valid for one hour. Guests are not affected.", Body: f}
 	if wrong != nil {
 		o.Tone, o.status, o.form = careful, http.StatusBadRequest, "sheet"
 	}
@@ -50,9 +50,9 @@ func takeJoin(v *visit, q url.Values) (string, *view, error) {
 	if t.Role == "witness" {
 		b.Command = "pollux setup --witness --token-file -"
 	}
-	o := &view{Heading: fmt.Sprintf("%s may join", t.Name), Lead: "Install Pollux there, run the command as root, and paste the token. It is shown this once.", Tone: careful, Body: b}
+	o := &view{Heading: fmt.Sprintf("%s can now join", t.Name), Lead: "Install Pollux on it, run this command as root, and paste the token. The token is shown only once.", Tone: careful, Body: b}
 	if t.Replaces {
-		o.Lead += fmt.Sprintf(" %s is a member that does not answer: the new machine takes its place, and the old one is out for good.", t.Name)
+		o.Lead += fmt.Sprintf(" %s is an existing member that is not responding. The new member replaces it permanently.", t.Name)
 	}
 	return "", o, nil
 }

@@ -20,8 +20,8 @@ func lookLabels(v *visit) (*view, error) {
 
 func labelsForm(name, tags, note string, wrong faults) *view {
 	s := sheet{Button: "Save", Back: "/guests/" + url.PathEscape(name), Groups: []group{{Inputs: []input{
-		{Name: "tags", Label: "Tags", Value: tags, Help: "With commas between them, as: db, ward-3. At most " + count(labels.TagsMax, "tag", "tags")},
-		{Name: "note", Label: "Note", Kind: "area", Value: note, Help: "Every user reads it, and it goes into the event log: no passwords"},
+		{Name: "tags", Label: "Tags", Value: tags, Help: "Comma-separated, such as: db, ward-3. At most " + count(labels.TagsMax, "tag", "tags")},
+		{Name: "note", Label: "Note", Kind: "area", Value: note, Help: "Visible to all users and recorded in the event log. Do not enter passwords"},
 	}}}}
 	wrong.at(&s)
 	return &view{Heading: "Tags and note of " + name, Body: s}

@@ -90,7 +90,7 @@ func changes(was, is []string) (cuts []cut) {
 func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 	path := r.URL.Query().Get("page")
 	if !strings.HasPrefix(path, "/") || len(path) > maxPath || strings.HasPrefix(path, "/live") || strings.HasPrefix(path, "/assets/") {
-		http.Error(rw, "page: the path of a page, like /guests", http.StatusBadRequest)
+		http.Error(rw, "page must be a path, such as /guests", http.StatusBadRequest)
 		return
 	}
 	if r.URL.Query().Get("once") != "" {

@@ -31,7 +31,7 @@ type loadBody struct {
 	Path    string
 	Periods []period
 	Period  period
-	Back    struct{ Path, Name string } // the page of the guest or the host
+	Back    struct{ Path, Name string } // the page of the host
 	Alarms  []notice
 	Groups  []figureGroup
 	Hosts   []loadRow
@@ -56,7 +56,7 @@ func (v *visit) loadBody(offered []period, unsaid string) (*loadBody, error) {
 	id := cmp.Or(v.URL.Query().Get("last"), unsaid)
 	i := slices.IndexFunc(offered, func(p period) bool { return p.ID == id })
 	if i < 0 {
-		return nil, &console.Error{Code: codeNoPage, Message: "There is no such period."}
+		return nil, &console.Error{Code: codeNoPage, Message: "No such period."}
 	}
 	return &loadBody{Path: v.URL.EscapedPath(), Periods: offered, Period: offered[i]}, nil
 }
@@ -88,7 +88,7 @@ func lookLoad(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: "No load is known " + b.Period.Words, Lead: "Hosts tell of it some seconds after their start. Those of an earlier version don't.", Body: b}
+	o := &view{Heading: "No load data " + b.Period.Words, Lead: "Hosts report load a few seconds after they start. Hosts running an older version do not report it.", Body: b}
 	most := -1.0
 	for _, h := range load.Hosts {
 		row := loadRow{Name: h.Name, Part: b.part(h.KnownSeconds), values: h.Values}
@@ -128,7 +128,7 @@ func lookHostLoad(v *visit) (*view, error) {
 	b.list(load.Guests)
 	o := &view{Heading: fmt.Sprintf("Load of %s %s", m.Name, b.Period.Words), Lead: busiest(load.Guests), Body: b}
 	if len(b.Groups) == 0 {
-		o.Lead = "Nothing is known of that time: the host was off, or runs an earlier version."
+		o.Lead = "No data for this period: the host was off, or runs an older version."
 	}
 	return o, b.warn(v, o, m.Name)
 }
@@ -148,13 +148,12 @@ func lookGuestLoad(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Back.Path, b.Back.Name = at, g.Name
 	b.draw("Load", figures(guestCharts, s, float64(g.Spec.MemoryBytes)))
-	b.draw("What protection costs", figures(slices.Concat(costCharts, checkpointCharts), s, float64(g.Spec.MemoryBytes)))
-	o := &view{Heading: fmt.Sprintf("Load of %s %s", g.Name, b.Period.Words), Body: b}
-	o.Lead = fmt.Sprintf("It has %s and %s of memory. A line has a gap where nothing is known.", count(g.Spec.CPUs, "processor", "processors"), size(g.Spec.MemoryBytes))
+	b.draw("Protection overhead", figures(slices.Concat(costCharts, checkpointCharts), s, float64(g.Spec.MemoryBytes)))
+	o := &view{Heading: fmt.Sprintf("Load of %s %s", g.Name, b.Period.Words), Body: b, Tabs: loadTab.links(g.Name)}
+	o.Lead = fmt.Sprintf("%s, %s of memory. Gaps in a line mean no data.", count(g.Spec.CPUs, "vCPU", "vCPUs"), size(g.Spec.MemoryBytes))
 	if len(b.Groups) == 0 {
-		o.Lead = "Nothing is known of that time: it did not run, or has just started."
+		o.Lead = "No data for this period: the guest was not running, or has just started."
 	}
 	return o, nil
 }
@@ -173,7 +172,7 @@ func (b *loadBody) list(guests []console.GuestLoad) {
 			where = append(where, "on "+and(g.Hosts))
 		}
 		if len(g.Replicas) > 0 {
-			where = append(where, "copy on "+and(g.Replicas))
+			where = append(where, "replica on "+and(g.Replicas))
 		}
 		b.Guests = append(b.Guests, loadRow{g.Name, strings.Join(where, ", "), g.Cores, b.part(g.KnownSeconds), g.Values})
 	}
@@ -217,7 +216,7 @@ func (v *visit) guestLoadNow(g *console.Guest) loadNow {
 	load, _ := past[console.Load](v, "/load?host="+url.QueryEscape(g.Primary))
 	for _, o := range load.Guests {
 		if r := (loadRow{values: o.Values}); o.Name == g.Name && r.has(series.CPU) {
-			now.Words = fmt.Sprintf("It uses %s of its processors, and takes %s of its host's memory.", r.CPU(), r.of(series.Memory, "bytes"))
+			now.Words = fmt.Sprintf("vCPU usage is %s. It consumes %s of host memory.", r.CPU(), r.of(series.Memory, "bytes"))
 		}
 	}
 	return now
@@ -227,14 +226,14 @@ func busiest(guests []console.GuestLoad) string {
 	if len(guests) == 0 || guests[0].Cores < 0.01 {
 		return ""
 	}
-	return fmt.Sprintf("Of the guests, %s takes the most processor time: %s.", guests[0].Name, amount(guests[0].Cores, "cores"))
+	return fmt.Sprintf("The guest using the most CPU time is %s: %s.", guests[0].Name, amount(guests[0].Cores, "cores"))
 }
 
 func (r loadRow) hostWords(its, are string) string {
 	if !r.has(series.CPU) {
 		return ""
 	}
-	return fmt.Sprintf("%s processors %s %s busy, and %s of %s of memory %s in use.", its, are, r.CPU(), r.of(series.Memory, "bytes"), r.MemoryTotal(), are)
+	return fmt.Sprintf("%s CPUs %s %s busy, and %s of %s of memory %s in use.", its, are, r.CPU(), r.of(series.Memory, "bytes"), r.MemoryTotal(), are)
 }
 
 func (r loadRow) has(l series.Line) bool {

@@ -12,17 +12,17 @@ import (
 
 func TestPagesOfLoad(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/alarms", []invented.M{
-		{"id": "1", "code": "host-busy", "host": "b", "text": "b: its processors were 93 % busy"}, {"id": "2", "code": "disk-slow", "host": "a", "text": "a: slow"},
+		{"id": "1", "code": "host-busy", "host": "b", "text": "b: its CPUs were 93 % busy"}, {"id": "2", "code": "disk-slow", "host": "a", "text": "a: slow"},
 	})
 	w := New(site, func() []Member { return nil })
 	for path, says := range map[string][]string{
-		"/load":                {"b is the busiest host now", "Its processors are 60 % busy, and 38 GiB of 64 GiB", "93 % busy", "2.7 cores", "0.7 cores", `href="/guests/ehr-db/load"`, "!a: slow", "!known for"},
-		"/load?last=day":       {"b was the busiest host in the last 24 hours", "On average its processors were 60 % busy", "known for 12 h", "peak 75 %", `href="/hosts/a/load?last=day"`},
-		"/hosts/a/load":        {"Load of a in the last 24 hours", "ehr-db takes the most processor time: 2.7 cores", ">64 GiB</text>", "Waiting for a processor", "!93 % busy"},
-		"/hosts/a":             {"Its processors are 30 % busy", `href="/hosts/a/load"`},
+		"/load":                {"b is the busiest host now", "Its CPUs are 60 % busy, and 38 GiB of 64 GiB", "93 % busy", "2.7 cores", "0.7 cores", `href="/guests/ehr-db/load"`, "!a: slow", "!data for"},
+		"/load?last=day":       {"b was the busiest host in the last 24 hours", "On average its CPUs were 60 % busy", "data for 12 h", "peak 75 %", `href="/hosts/a/load?last=day"`},
+		"/hosts/a/load":        {"Load of a in the last 24 hours", "The guest using the most CPU time is ehr-db: 2.7 cores", ">64 GiB</text>", "CPU wait", "!93 % busy"},
+		"/hosts/a":             {"Its CPUs are 30 % busy", `href="/hosts/a/load"`},
 		"/hosts/w":             {`!href="/hosts/w/load"`},
-		"/guests/ehr-db":       {"It uses 50 % of its processors", `href="/guests/ehr-db/load"`, "Added latency"},
-		"/guests/ehr-db/load":  {"What protection costs", "checkpoints and devices", `class="line dotted"`, ">100 %</text>", "in use, as it says"},
+		"/guests/ehr-db":       {"vCPU usage is 50 %", `href="/guests/ehr-db/load"`, "Added latency"},
+		"/guests/ehr-db/load":  {"Protection overhead", "checkpoints and devices", `class="line dotted"`, ">100 %</text>", "in use (guest-reported)"},
 		"/guests/ehr-web/load": {`href="/guests/ehr-web/load?last=month"`, "!last=now"},
 	} {
 		status, page := get(t, w, path)
@@ -54,7 +54,7 @@ func TestGapsAndPeaksAreDrawn(t *testing.T) {
 		t.Fatalf("%d plots of one that is known", len(all))
 	}
 	f := all[0]
-	if len(f.Values) != plottedMax || f.Values[100] != nil || *f.Others[0][50] != 0.9 || f.Legend[0].Figures != "mean 10 %, most 10 %" || f.Legend[1].Figures != "up to 90 %" {
+	if len(f.Values) != plottedMax || f.Values[100] != nil || *f.Others[0][50] != 0.9 || f.Legend[0].Figures != "mean 10 %, max 10 %" || f.Legend[1].Figures != "up to 90 %" {
 		t.Errorf("%+v", f)
 	}
 	if svg := string(f.SVG()); !strings.Contains(svg, "data-day") || strings.Contains(svg, "data-time") {

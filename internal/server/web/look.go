@@ -139,8 +139,8 @@ func (l *looks) ask(a *answered, lasts time.Duration, ask func() (any, error)) {
 
 var (
 	// errNoAnswer is what those get who waited for a question that has panicked.
-	errNoAnswer = errors.New("the question was not answered; load the page again")
-	errLate     = errors.New("the answer is not there yet")
+	errNoAnswer = errors.New("the request got no response; reload the page")
+	errLate     = errors.New("no response yet")
 )
 
 // shared asks for something that other pages of the same user ask for too.

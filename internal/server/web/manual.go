@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
-	"maps"
 	"net/http"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -18,7 +16,9 @@ import (
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/extension"
 	"github.com/yuin/goldmark/parser"
+	"github.com/yuin/goldmark/renderer"
 	source "github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/util"
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/docs"
@@ -41,6 +41,8 @@ func manualPage(place string) string {
 type chapter struct {
 	Name, Title string
 	HTML        template.HTML
+	generated   bool        // from the program's declarations
+	menu        []menuGroup // of contentsPage only
 }
 
 // manual are all of them. They are made when somebody reads the first.
@@ -60,13 +62,18 @@ var manual = sync.OnceValues(func() (map[string]chapter, error) {
 			return nil, fmt.Errorf("%s: %w", f, err)
 		}
 		c.Name = strings.TrimSuffix(f, ".md")
+		c.generated = bytes.Contains(page, []byte("\n<!-- generated"))
+		if c.Name == contentsPage {
+			c.menu = parseMenu(string(page))
+		}
 		all[c.Name] = c
 	}
 	return all, nil
 })
 
 func chapterOf(page []byte) (c chapter, err error) {
-	m := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()))
+	m := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()),
+		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(oldAnchors{}, 0))))
 	root := m.Parser().Parse(source.NewReader(page), parser.WithContext(parser.NewContext(parser.WithIDs(anchors{}))))
 	if h, is := root.FirstChild().(*ast.Heading); is && h.Level == 1 { // the page has it as its first line
 		c.Title = strings.ReplaceAll(string(h.Lines().Value(page)), "`", "")
@@ -128,7 +135,7 @@ func (a anchors) Put(value []byte) { a[string(value)]++ }
 // manualPicture serves a picture of the manual's. It has its colours in itself, which the policy for pages would not allow.
 func manualPicture(rw http.ResponseWriter, r *http.Request) {
 	file := path.Join(r.PathValue("folder"), r.PathValue("picture"))
-	if path.Ext(file) != ".svg" {
+	if ext := path.Ext(file); ext != ".svg" && ext != ".png" {
 		http.NotFound(rw, r)
 		return
 	}
@@ -145,9 +152,8 @@ func lookManual(v *visit) (*view, error) {
 	if !known {
 		return nil, &console.Error{Code: codeNoPage}
 	}
-	pages := slices.SortedFunc(maps.Values(all), func(a, b chapter) int { return strings.Compare(a.Title, b.Title) })
 	return &view{Heading: c.Title, Body: struct {
 		chapter
-		Pages []chapter
-	}{c, pages}}, nil
+		Menu []menuGroup
+	}{c, all[contentsPage].menu}}, nil
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"io/fs"
 	"net/http"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ func TestManual(t *testing.T) {
 			leads(path, m[1], m[2])
 		}
 		for _, m := range pictures.FindAllStringSubmatch(page(path), -1) {
-			if picture := page("/manual/" + m[1]); !strings.HasPrefix(picture, "<svg") {
+			if picture := page("/manual/" + m[1]); !strings.HasPrefix(picture, "<svg") && !strings.HasPrefix(picture, "\x89PNG") {
 				t.Errorf("%s has the picture %s, which is not there", path, m[1])
 			}
 		}
@@ -63,5 +64,43 @@ func TestManual(t *testing.T) {
 	}
 	if manualPage("../README.md") != "" || manualPage("nothing.md#x") != "" || manualPage("") != "" {
 		t.Error("there are pages that there are not")
+	}
+}
+
+func TestManualMenuFollowsTheContents(t *testing.T) {
+	got := parseMenu("# Manual\n- [Early](pool.md)\n## B\n- [Sites](sites.md): copies\n- [Out](../README.md): x\n## Empty\n## A\r\n- [Load](load.md#x)\r\n")
+	want := []menuGroup{{"B", []menuEntry{{"Sites", "/manual/sites", "copies"}}}, {"A", []menuEntry{{"Load", "/manual/load#x", ""}}}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	all, err := manual()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, page := get(t, New(invented.Calm(), nil), "/manual/backup")
+	_, menu, _ := strings.Cut(page, "<aside>")
+	for name := range all {
+		if name != contentsPage && !strings.Contains(menu, `href="/manual/`+name+`"`) {
+			t.Errorf("add %s.md to docs/README.md", name)
+		}
+	}
+}
+
+func TestManualAllowsOnlyAnchorsAsHTML(t *testing.T) {
+	c, err := chapterOf([]byte("# T\n\n## New\n<a id=\"old\"></a>\n<a id=\"older\"></a>\n\n" +
+		"<a id=\"x\" class=\"wide\"></a> <b>bold</b> `<a id=\"quoted\"></a>`\n\n<div>\nblock\n</div>\n"))
+	page := string(c.HTML)
+	if err != nil || !strings.Contains(page, `<a id="old"></a>`) || !strings.Contains(page, `<a id="older"></a>`) || strings.Count(page, "<a") != 2 ||
+		strings.Contains(page, "<b>") || strings.Contains(page, "<div") {
+		t.Error(page, err)
+	}
+}
+
+func TestManualServesImages(t *testing.T) {
+	w := New(invented.Calm(), nil)
+	for file, want := range map[string]int{"console.png": http.StatusOK, "cluster.svg": http.StatusOK, "missing.png": http.StatusNotFound} {
+		if status, _ := get(t, w, "/manual/images/"+file); status != want {
+			t.Errorf("%s: %d, want %d", file, status, want)
+		}
 	}
 }

@@ -23,6 +23,10 @@ type order[T any] struct {
 	Typed  bool
 	Group  *orderGroup // nil: it is shown without a click
 	Fields []field[T]
+	// tab is where its form returns to, if that is not the tab of its group.
+	tab guestTab
+	// keywords are other words by which the search finds it.
+	keywords string
 	// fits says whether it makes sense now; nil: always.
 	fits func(T) bool
 	// checked says that the API can tell without the fields whether it would be refused.
@@ -71,7 +75,8 @@ type offer struct {
 	Saves           bool   // it is a setting with fields: its title is no verb
 	Name, Word      string // of the thing, and what it is
 	Page            string
-	Now             string // how a setting is
+	Tab             guestTab // of Page, to return to
+	Now             string   // how a setting is
 	Inputs          []choice
 	Against         string // why it would be refused now
 	Refused         bool   // it was
@@ -94,7 +99,7 @@ type choice struct {
 func (a *about[T]) offer(o *order[T], t T) offer {
 	f := offer{ID: o.ID, Title: o.Title, Told: a.told(o.Notice, t), Typed: o.Typed, Group: o.Group, Asks: len(o.Fields) > 0, Name: a.name(t), Word: a.word}
 	f.Saves = o.Group.isSetting() && f.Asks
-	f.Page = a.page + url.PathEscape(f.Name)
+	f.Page, f.Tab = a.page+url.PathEscape(f.Name), cmp.Or(o.tab, o.Group.tab())
 	if len(o.Fields) > 0 && o.Fields[0].Now != nil {
 		f.Now = o.now(t)
 	}
@@ -112,9 +117,9 @@ func (o *order[T]) now(t T) string {
 	case now == "":
 		return "not set"
 	case err == nil || len(o.Fields) > 1: // the title does not say what it is
-		return first.Label + ": " + now
+		return first.Label + ": " + choiceLabel(now)
 	}
-	return now
+	return choiceLabel(now)
 }
 
 // form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
@@ -164,7 +169,7 @@ func (o *order[T]) offeredTo(who caller, t T) bool {
 func (a *about[T]) asked(v *visit) (o *order[T], t T, err error) {
 	i := slices.IndexFunc(a.orders, func(o order[T]) bool { return o.ID == v.PathValue("order") })
 	if i < 0 {
-		return nil, t, &console.Error{Code: codeNoPage, Message: "There is no such order."}
+		return nil, t, &console.Error{Code: codeNoPage, Message: "No such action."}
 	}
 	t, err = a.find(v)
 	return &a.orders[i], t, err
@@ -244,7 +249,7 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 		f := a.form(v, o, t, q)
 		f.Against, f.Refused = e.Message, true
 		again := o.question(f)
-		again.Heading, again.status = fmt.Sprintf("%s: %s is not done", o.Title, f.Name), e.Code.HTTPStatus()
+		again.Heading, again.status = fmt.Sprintf("%s: failed for %s", o.Title, f.Name), e.Code.HTTPStatus()
 		again.Tone = cmp.Or(again.Tone, careful)
 		return "", again, nil
 	}
@@ -253,7 +258,7 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 		f.Page = a.after
 	}
 	if o.answer == nil {
-		return f.Page, nil, nil
+		return f.Page + string(f.Tab), nil, nil
 	}
 	shown, text, err := o.answer(t, said)
 	if err != nil {
@@ -267,11 +272,11 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 // filled says what the form lacks.
 func (o *order[T]) filled(name string, q url.Values) error {
 	if o.Typed && q.Get("name") != name {
-		return console.Errorf(console.CodeNeedsConfirmation, "The name that was typed is not %s. Nothing was done.", name)
+		return console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
 	}
 	for _, f := range o.Fields {
 		if f.Must && strings.TrimSpace(q.Get(f.Name)) == "" {
-			return console.Errorf(console.CodeInvalid, "%q is empty. Nothing was done.", f.Label)
+			return console.Errorf(console.CodeInvalid, "%q is required. Nothing was changed.", f.Label)
 		}
 	}
 	return nil

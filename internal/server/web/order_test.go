@@ -91,9 +91,9 @@ func TestAnObjectiveStaysAsItIs(t *testing.T) {
 		objective any
 		want      []string
 	}{
-		{invented.M{"unprotected_max_seconds": 90, "count_maintenance": true}, []string{`name="minutes" value="1.5"`, "<option selected>counts<"}},
-		{invented.M{"unprotected_max_seconds": 1800}, []string{`name="minutes" value="30"`, "<option selected>does not count<"}},
-		{nil, []string{`name="minutes" value=""`, ">Save</button>", "<option selected>does not count<"}},
+		{invented.M{"unprotected_max_seconds": 90, "count_maintenance": true}, []string{`name="minutes" value="1.5"`, `<option value="counts" selected>include<`}},
+		{invented.M{"unprotected_max_seconds": 1800}, []string{`name="minutes" value="30"`, "<option value=\"does not count\" selected>exclude<"}},
+		{nil, []string{`name="minutes" value=""`, ">Save</button>", "<option value=\"does not count\" selected>exclude<"}},
 	} {
 		site := invented.Calm().WithPast(time.Now())
 		site.Set("/guests/ris", invented.M{"name": "ris", "state": "protected", "objective": c.objective})
@@ -123,7 +123,7 @@ var asleep = invented.M{"name": "asleep", "state": "suspended", "spec": invented
 
 func TestWhatWaitsIsShownAndStays(t *testing.T) {
 	pages := New(invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep), nil)
-	for path, want := range map[string]string{"/guests/asleep": "processors 4 instead of 1", "/guests/asleep/do/hardware": `value="4"`} {
+	for path, want := range map[string]string{"/guests/asleep/hardware": "processors 4 instead of 1", "/guests/asleep/do/hardware": `value="4"`} {
 		if _, page := get(t, pages, path); !strings.Contains(page, want) {
 			t.Errorf("%s lacks %q", path, want)
 		}
@@ -150,7 +150,7 @@ func TestOrdersFitTheGuest(t *testing.T) {
 		"drive":   {"cdrom", "dump cdrom-1"},
 		"drives":  {"cdrom cdrom-1", "dump"},
 	} {
-		_, page := get(t, w, "/guests/"+guest)
+		page := withTabs(t, w, "/guests/"+guest)
 		for _, o := range orders {
 			is := strings.Contains(page, "/do/"+o.ID+`"`)
 			if slices.Contains(strings.Fields(c.offered), o.ID) && !is || slices.Contains(strings.Fields(c.not), o.ID) && is {
@@ -163,9 +163,9 @@ func TestOrdersFitTheGuest(t *testing.T) {
 // The question whether a takeover would succeed has an answer before the reasons.
 func TestATakeoverIsAnswered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/waits", invented.M{"name": "waits", "state": "starting", "reasons": []invented.M{{"text": "a has no bridge"}}})
-	for guest, want := range map[string]string{"ehr-web": "Yes.", "ris": "No.", "pacs": "No.", "reports": "It does not run.", "waits": "It does not run."} {
+	for guest, want := range map[string]string{"ehr-web": "Yes.", "ris": "No.", "pacs": "No.", "reports": "The guest is not running.", "waits": "The guest is not running."} {
 		_, page := get(t, New(site, nil), "/guests/"+guest)
-		if _, answer, _ := strings.Cut(page, "Would a takeover succeed now?</h2>"); !strings.Contains(answer[:min(len(answer), 120)], "</i>"+want) {
+		if _, answer, _ := strings.Cut(page, "Ready for failover?</h2>"); !strings.Contains(answer[:min(len(answer), 120)], "</i>"+want) {
 			t.Errorf("%s: not %q in %.200s", guest, want, answer)
 		}
 	}
@@ -174,7 +174,7 @@ func TestATakeoverIsAnswered(t *testing.T) {
 // A setting of 0 is told as what it means: 0 minutes without protection would be a promise.
 func TestSettingsAreToldAsTheyAre(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
-	for _, want := range []string{"not set (no objective)", "not set (as the host&#39;s configuration says)", "not set (it always waits for its copy)", "not set", "a, b"} {
+	for _, want := range []string{"not set (no objective)", "not set (the host&#39;s default)", "not set (it always waits for its replica)", "not set", "a, b"} {
 		if !strings.Contains(page, "<small>"+want+"</small>") {
 			t.Errorf("%q is missing in\n%s", want, page)
 		}
@@ -198,8 +198,7 @@ func TestEveryOrderIsOffered(t *testing.T) {
 		site.Set("/session", invented.M{"name": "x", "role": who.role})
 		pages := ""
 		for _, g := range []string{"ehr-web", "ehr-db", "reports", "pacs", "exported", "crashed", "waits", "asleep", "drives", "off"} {
-			_, page := get(t, New(site, nil), "/guests/"+g)
-			pages += page
+			pages += withTabs(t, New(site, nil), "/guests/"+g)
 		}
 		for _, o := range append(slices.Concat(orders, settingOrders()), removePlanOrder) {
 			if o.ID == "protect" { // for one without a replica

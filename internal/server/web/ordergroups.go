@@ -15,16 +15,16 @@ type orderGroup struct {
 func (g *orderGroup) isSetting() bool { return g != nil && g.setting }
 
 var (
-	powerGroup      = &orderGroup{"power", "Restart, suspend, force", false}
+	powerGroup      = &orderGroup{"power", "Reset, suspend, force", false}
 	copiesGroup     = &orderGroup{"copies", "Backups, snapshots, clones", false}
-	upkeepGroup     = &orderGroup{"upkeep", "Upkeep", false}
+	upkeepGroup     = &orderGroup{"upkeep", "Maintenance", false}
 	testsGroup      = &orderGroup{"tests", "Tests", false}
 	hardwareGroup   = &orderGroup{api.HardwareSettings, "Hardware", true}
 	protectionGroup = &orderGroup{api.ProtectionSettings, "Protection", true}
 	lifecycleGroup  = &orderGroup{api.LifecycleSettings, "Start, stop, crash", true}
 	schedulesGroup  = &orderGroup{"schedules", "Schedules", true}
 	deletionGroup   = &orderGroup{"deletion", "Deletion", true}
-	machineGroup    = &orderGroup{"more", "More orders", false}
+	machineGroup    = &orderGroup{"more", "More actions", false}
 
 	orderGroups = []*orderGroup{powerGroup, copiesGroup, upkeepGroup, testsGroup, hardwareGroup, protectionGroup, lifecycleGroup, schedulesGroup, deletionGroup, machineGroup}
 )

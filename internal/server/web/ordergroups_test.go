@@ -31,7 +31,7 @@ func TestButtonsSayWhatTheyDo(t *testing.T) {
 	for _, b := range regexp.MustCompile(`class="button[^>]*>([^<]*)<`).FindAllStringSubmatch(open, -1) {
 		buttons = append(buttons, b[1])
 	}
-	if !slices.Contains(buttons, "Move to the other host…") || !slices.Contains(buttons, "Stop…") || len(buttons) > 4 || !strings.Contains(rare, ">Restart at once…<") {
+	if !slices.Contains(buttons, "Switch over…") || !slices.Contains(buttons, "Stop…") || len(buttons) > 4 || !strings.Contains(rare, ">Reset…<") {
 		t.Errorf("%q, and then\n%s", buttons, rare)
 	}
 }
@@ -39,10 +39,10 @@ func TestButtonsSayWhatTheyDo(t *testing.T) {
 // A guest that says nothing on its serial console leads to where it may be seen, before all else.
 func TestASilentGuestLeadsToItsScreen(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/pacs", invented.WithScreen("pacs"))
-	for guest, want := range map[string]string{"pacs": `/guests/pacs/console">Open its screen`, "ris": `/guests/ris/console">Open its console`} {
+	for guest, want := range map[string]string{"pacs": `/guests/pacs/console">Open screen`, "ris": `/guests/ris/console">Open serial console`} {
 		for text, silent := range map[string]bool{"": true, "login:": false} {
 			_, page := get(t, New(site.Set("/guests/"+guest+"/console", invented.M{"text": text}), nil), "/guests/"+guest)
-			if top, _, _ := strings.Cut(page, "<section"); !strings.Contains(top, want) || strings.Contains(top, "shows nothing") != silent {
+			if top, _, _ := strings.Cut(page, "<section"); !strings.Contains(top, want) || strings.Contains(top, "No serial console output") != silent {
 				t.Errorf("%s has written %q:\n%s", guest, text, top)
 			}
 		}

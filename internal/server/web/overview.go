@@ -118,12 +118,12 @@ func (v *visit) machines() ([]machine, error) {
 	for _, m := range st.Members {
 		o := machine{member: m, Tone: well, State: m.Role, Sentence: said[m.Name]}
 		if w := m.Window; w != nil && !w.Missed {
-			o.Sentence += " Its maintenance is planned " + w.Span() + "."
+			o.Sentence += " Maintenance is scheduled " + w.Span() + "."
 		}
 		if m.State != "alive" {
-			o.Tone, o.State = act, m.Role+", does not answer"
+			o.Tone, o.State = act, m.Role+", not responding"
 		} else if keep[m.Name] {
-			o.Tone, o.State = careful, m.Role+", keep it on"
+			o.Tone, o.State = careful, m.Role+", do not power off"
 		}
 		for _, f := range m.FileSystems {
 			if f.TotalBytes > 0 && (o.Total == 0 || float64(f.FreeBytes)/float64(f.TotalBytes) < float64(o.Free)/float64(o.Total)) { // the fullest
@@ -170,7 +170,7 @@ func (v *visit) verdict() (*view, error) {
 		return nil, err
 	}
 	if st.Apart != "" {
-		return &view{Heading: "This machine has no place in its cluster", Lead: st.Apart, Tone: act}, nil
+		return &view{Heading: "This member is not part of its cluster", Lead: st.Apart, Tone: act}, nil
 	}
 	ready, err := v.readiness()
 	if err != nil {
@@ -202,11 +202,11 @@ func spare(c readiness, st status) string {
 	switch {
 	case len(must) == 0 && (len(may) < 2 || !c.Safe): // a guest does not run, whatever else may fail
 	case len(must) == 0:
-		said = append(said, fmt.Sprintf("Any one of %s may fail.", listed(may, "and")))
+		said = append(said, fmt.Sprintf("Any one of %s can fail.", listed(may, "and")))
 	default:
-		said = append(said, fmt.Sprintf("Keep %s on.", listed(must, "and")))
+		said = append(said, fmt.Sprintf("Do not power off %s.", listed(must, "and")))
 		if len(may) > 0 {
-			said = append(said, fmt.Sprintf("The loss of %s would stop no guest.", listed(may, "or")))
+			said = append(said, fmt.Sprintf("A failure of %s would not stop any guest.", listed(may, "or")))
 		}
 	}
 	left := 0.0
@@ -214,10 +214,10 @@ func spare(c readiness, st status) string {
 		left = max(left, g.SecondsLeft)
 	}
 	if left > 0 {
-		said = append(said, fmt.Sprintf("The copies that are being made are complete in about %s.", span(left)))
+		said = append(said, fmt.Sprintf("Replicas will be synchronized in about %s.", span(left)))
 	}
 	if !st.Quorum.Healthy {
-		said = append(said, fmt.Sprintf("%d of %d voters answer, and %d are needed.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed))
+		said = append(said, fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed))
 	}
 	return strings.Join(said, " ")
 }
@@ -270,7 +270,7 @@ func lookOverview(v *visit) (*view, error) {
 // others tells of guests that have no room.
 func others(rows []row) string {
 	if risk := len(slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !r.Risk() })); risk > 0 {
-		return fmt.Sprintf("%d more, %d of them without protection", len(rows), risk)
+		return fmt.Sprintf("%d more, %d of them unprotected", len(rows), risk)
 	}
 	if !slices.ContainsFunc(rows, func(r row) bool { return r.Tone == quiet }) {
 		return fmt.Sprintf("%d more, all protected", len(rows))
@@ -290,17 +290,17 @@ func lookAlarms(v *visit) (*view, error) {
 			urgent += b2i(a.Severity == "act")
 		}
 	}
-	o := &view{Heading: "Nothing needs you", Tone: well, Body: struct{ Alarms []notice }{fold(all)}}
+	o := &view{Heading: "No active alarms", Tone: well, Body: struct{ Alarms []notice }{fold(all)}}
 	switch {
 	case urgent > 0:
-		o.Heading, o.Tone = count(urgent, "alarm needs you now", "alarms need you now"), act
+		o.Heading, o.Tone = count(urgent, "alarm needs immediate attention", "alarms need immediate attention"), act
 	case open > 0:
-		o.Heading, o.Tone = count(open, "alarm can wait until the morning", "alarms can wait until the morning"), careful
+		o.Heading, o.Tone = count(open, "alarm can wait until morning", "alarms can wait until morning"), careful
 	case len(all) > 0:
-		o.Heading = "Somebody takes care of every alarm"
+		o.Heading = "All alarms are acknowledged"
 	}
 	if len(all) > 0 {
-		o.Lead = "An alarm ends by itself when its cause is gone."
+		o.Lead = "An alarm clears automatically when its cause is resolved."
 	}
 	return o, nil
 }
@@ -363,11 +363,11 @@ func lookGuests(v *visit) (*view, error) {
 	}
 	switch {
 	case all == 0:
-		o.Heading, o.Tone = "There are no guests yet", quiet
+		o.Heading, o.Tone = "No guests yet", quiet
 	case meant == 0:
-		o.Heading, o.Tone = "No guest runs", quiet
+		o.Heading, o.Tone = "No guests are running", quiet
 	case risk == 0:
-		o.Heading, o.Tone = "Every guest that runs is protected", well
+		o.Heading, o.Tone = "All running guests are protected", well
 	}
 	names := make([]string, 0, len(states))
 	for s := range states {

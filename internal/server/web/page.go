@@ -32,6 +32,7 @@ type view struct {
 	Body    any
 	Who     caller
 	Going   going
+	Tabs    []tabLink
 	status  int // 0: 200
 	// form is the template of a form that comes back with what is wrong; empty: that of the answer.
 	form string
@@ -56,7 +57,7 @@ func (v *visit) require(p permission) error {
 	if v.who.can(p) {
 		return nil
 	}
-	return console.Errorf(console.CodeForbidden, "Your role is %s. Administrators do this.", v.who.Role)
+	return console.Errorf(console.CodeForbidden, "Your role is %s. This requires the administrator role.", v.who.Role)
 }
 
 func (w *Web) visit(r *http.Request) (*visit, error) {
@@ -145,14 +146,14 @@ func (w *Web) send(rw http.ResponseWriter, v *visit, p page, made *rendered) {
 func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	status := e.Code.HTTPStatus()
-	v := &view{Heading: "This did not work", Lead: e.Message, Tone: act}
+	v := &view{Heading: "The request failed", Lead: e.Message, Tone: act}
 	switch e.Code {
 	case codeNoPage:
-		v.Heading, v.Lead, v.Tone, status = "There is no such page", "The address is wrong, or what it was about is gone.", careful, http.StatusNotFound
+		v.Heading, v.Lead, v.Tone, status = "Page not found", "The address is wrong, or the object no longer exists.", careful, http.StatusNotFound
 	case console.CodeNoSuchGuest:
-		v.Heading, v.Tone = "There is no such guest", careful
+		v.Heading, v.Tone = "Guest not found", careful
 	case console.CodeForbidden:
-		v.Heading, v.Tone = "This is not for your role", careful
+		v.Heading, v.Tone = "Permission denied", careful
 	}
 	v.status = status
 	visit := &visit{Request: r, web: w}

@@ -14,17 +14,17 @@ func lookPlacement(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: "There is room for the loss of a host", Lead: p.Forecast.Sentence, Tone: well}
+	o := &view{Heading: "There is enough capacity for a host failure", Lead: p.Forecast.Sentence, Tone: well}
 	for _, l := range p.Forecast.Hosts {
 		if len(l.Fixed) > 0 {
-			o.Heading, o.Tone = "Guests with fixed hosts would wait for a lost one", quiet
+			o.Heading, o.Tone = "Guests with fixed hosts would have to wait for a failed host", quiet
 		}
 	}
 	if !p.Forecast.Enough {
-		o.Heading, o.Tone = "The loss of a host would not be made up for", careful
+		o.Heading, o.Tone = "Protection could not be restored after a host failure", careful
 	}
 	if len(p.Forecast.Hosts) <= 2 {
-		o.Heading, o.Lead, o.Tone = "Placement needs a third host", "In a pair every guest has both hosts, and none is left for a new copy.", quiet
+		o.Heading, o.Lead, o.Tone = "Placement needs a third host", "With two hosts, every guest uses both, so there is no spare host for a new replica.", quiet
 	}
 	type host struct {
 		Name, Where, Lost string
@@ -35,7 +35,7 @@ func lookPlacement(v *visit) (*view, error) {
 	for i, l := range p.Forecast.Hosts {
 		where := l.Labels
 		if l.Room != "" {
-			where = append([]string{"room " + l.Room}, where...)
+			where = append([]string{"server room " + l.Room}, where...)
 		}
 		hosts[i] = host{l.Host, strings.Join(where, ", "), l.Text(), l.Away, uint64(l.TakenBytes), uint64(l.MemoryBytes)}
 	}
@@ -77,15 +77,15 @@ func ofRule(part func(*console.Rule) string) func(*console.Guest) string {
 // placementOrder says who chooses a guest's hosts.
 var placementOrder = order[*console.Guest]{
 	ID: "placement", Group: protectionGroup, Title: "Placement",
-	Notice: "In the pool %[1]s gets a new copy wherever there is room, and may be switched over or have its copy moved. Fixed hosts stay as they are.",
+	Notice: "In the pool, %[1]s gets a new replica on any host with capacity, and the cluster may switch it over or move its replica. Fixed hosts never change automatically.",
 	Fields: []guestField{
-		{Name: "by", Label: "Its hosts are chosen by", Choices: []string{byHand, byCluster}, Now: func(g *console.Guest) string {
+		{Name: "by", Label: "Host selection", Choices: []string{byHand, byCluster}, Now: func(g *console.Guest) string {
 			return map[bool]string{true: byHand, false: byCluster}[g.Pool == nil]
 		}},
-		{Name: "among", Label: "Only these hosts", Help: "Names with commas between them. Empty: all", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Hosts, ", ") })},
+		{Name: "among", Label: "Only these hosts", Help: "Comma-separated names. Empty: all", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Hosts, ", ") })},
 		{Name: "labels", Label: "Only hosts with these labels", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Labels, ", ") })},
-		{Name: "apart", Label: "Apart from these guests", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Apart, ", ") })},
-		{Name: "rooms", Label: "Rooms for its copies", Choices: []string{anyRooms, twoRooms}, Now: ofRule(func(r *console.Rule) string {
+		{Name: "apart", Label: "Keep apart from these guests (anti-affinity)", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Apart, ", ") })},
+		{Name: "rooms", Label: "Server rooms for primary and replica", Choices: []string{anyRooms, twoRooms}, Now: ofRule(func(r *console.Rule) string {
 			return map[bool]string{true: twoRooms, false: anyRooms}[r.Rooms == 2]
 		})},
 	},

@@ -14,7 +14,7 @@ func TestPlacement(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).WithPool()
 	w := New(site, nil)
 	_, page := get(t, w, "/placement")
-	for _, want := range []string{"no copy for ehr-db, ehr-web (96 GiB)", "room north, licensed", "gets a copy on c", "it does not answer", "What would be done"} {
+	for _, want := range []string{"no replica for ehr-db, ehr-web (96 GiB)", "room north, licensed", "gets a replica on c", "it is not responding", "Recommended steps"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in %s", want, page)
 		}
@@ -42,7 +42,7 @@ func TestPlacement(t *testing.T) {
 	if _, page := get(t, w, "/"); strings.Contains(page, `href="/placement"`) {
 		t.Error("a pair has a forecast")
 	}
-	site.Set("/status", invented.M{"forecast": invented.M{"sentence": "If a is lost, 2 guests stay without a copy."}})
+	site.Set("/status", invented.M{"forecast": invented.M{"sentence": "If a is lost, 2 guests stay without a replica."}})
 	if _, page := get(t, New(site, nil), "/"); !strings.Contains(page, "If a is lost, 2 guests stay") || !strings.Contains(page, `href="/placement"`) {
 		t.Errorf("the overview lacks the forecast: %s", page)
 	}

@@ -46,7 +46,7 @@ func (p plot) Now() string {
 			return amount(*p.Values[i], p.Unit)
 		}
 	}
-	return "not known"
+	return "unknown"
 }
 
 // amount is a value as people read it. One with the unit "%" is a share of 1.

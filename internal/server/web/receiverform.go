@@ -27,72 +27,72 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	}
 	secret := func(field, label, help string) input {
 		if name != "" {
-			help = "Leave it empty to keep the present one"
+			help = "Leave empty to keep the current value"
 		}
 		return input{Name: field, Label: label, Help: help, Kind: "secret"}
 	}
 	way := group{}
 	if name == "" {
-		way.Inputs = []input{{Name: "name", Label: "Name", Value: q.Get("name"), Must: true, Help: "What people call this receiver, like night"}}
+		way.Inputs = []input{{Name: "name", Label: "Name", Value: q.Get("name"), Must: true, Help: "A name for this receiver, such as night"}}
 	}
-	header := secret("password", "Header Authorization, or a bearer token", "Empty: none")
+	header := secret("password", "Authorization header or bearer token", "Empty: none")
 	if name != "" {
-		header.Help += ". To remove it, type the URL again"
+		header.Help += ". To remove it, enter the URL again"
 	}
-	address := secret("url", "URL", "It is shown to nobody later")
+	address := secret("url", "URL", "Never displayed again")
 	address.Kind = "unseen"
-	certificates := group{Title: "Certificates", Folded: true, Inputs: []input{{Name: "ca", Label: "Authorities that may have signed the receiver's certificate, in PEM", Kind: "area", Value: q.Get("ca"), Help: "Empty: those that the sending member trusts"},
-		{Name: "certificate", Label: "Certificate that the receiver wants to see, in PEM", Kind: "area", Value: q.Get("certificate"), Help: "Empty: it does not ask who comes"},
-		{Name: "key", Label: "Its key, in PEM", Kind: "area", Help: map[bool]string{true: "Leave it empty to keep the present one", false: "It is shown to nobody later"}[name != ""]}}}
+	certificates := group{Title: "Certificates", Folded: true, Inputs: []input{{Name: "ca", Label: "CA certificates for verifying the receiver (PEM)", Kind: "area", Value: q.Get("ca"), Help: "Empty: the system CAs of the sending member"},
+		{Name: "certificate", Label: "Client certificate (PEM)", Kind: "area", Value: q.Get("certificate"), Help: "Only if the receiver requires one"},
+		{Name: "key", Label: "Client key (PEM)", Kind: "area", Help: map[bool]string{true: "Leave empty to keep the current value", false: "Never displayed again"}[name != ""]}}}
 	more := group{}
 	switch kind {
 	case alert.Email:
-		way.Inputs = append(way.Inputs, line("to", "Mail addresses", "With commas between them"), line("server", "Mail server", "Like mail.hospital.example, with :PORT where it is not the usual one"),
-			one("security", "Protection", option{"", "STARTTLS"}, option{alert.TLS, "TLS"}, option{alert.Plain, "none, for a server in the same room"}),
-			line("user", "User of the mail server", "Leave it empty if the server wants no login"), secret("password", "Password", ""), line("from", "Sender", "Leave it empty to use the user, if that is an address, or else the first address"))
-		more = group{Title: "A token in place of a password, as Microsoft 365 wants it", Folded: true, Inputs: []input{
-			line("token_url", "URL that gives tokens", "Like https://login.microsoftonline.com/TENANT/oauth2/v2.0/token"), line("client_id", "The application's ID", ""),
-			secret("client_secret", "The application's secret", ""), line("scope", "Rights", "Empty: for Microsoft 365 those that are needed"),
+		way.Inputs = append(way.Inputs, line("to", "Recipient addresses", "Comma-separated"), line("server", "Mail server", "For example mail.hospital.example. Append :PORT for a non-default port"),
+			one("security", "Encryption", option{"", "STARTTLS"}, option{alert.TLS, "TLS"}, option{alert.Plain, "none (for a server in the same server room)"}),
+			line("user", "SMTP user", "Leave empty if the server requires no authentication"), secret("password", "Password", ""), line("from", "Sender", "Empty: the user name if it is a mail address, otherwise the first recipient"))
+		more = group{Title: "OAuth 2.0 (for Microsoft 365)", Folded: true, Inputs: []input{
+			line("token_url", "Token URL", "For example https://login.microsoftonline.com/TENANT/oauth2/v2.0/token"), line("client_id", "Client ID", ""),
+			secret("client_secret", "Client secret", ""), line("scope", "Rights", "Empty: the defaults for Microsoft 365"),
 		}}
 	case alert.Webhook:
 		way.Inputs = append(way.Inputs, address,
-			one("format", "What is sent", option{"", "JSON, for programs"}, option{alert.Slack, "Slack, Mattermost, Rocket.Chat, Google Chat"}, option{alert.Teams, "Teams"}, option{alert.Discord, "Discord"}, option{alert.Text, "text, as for ntfy"}, option{alert.Template, "a template of your own"}),
+			one("format", "Format", option{"", "generic JSON"}, option{alert.Slack, "Slack, Mattermost, Rocket.Chat, Google Chat"}, option{alert.Teams, "Teams"}, option{alert.Discord, "Discord"}, option{alert.Text, "plain text (ntfy)"}, option{alert.Template, "custom template"}),
 			header,
-			input{Name: "template", Label: "Template", Kind: "area", Value: q.Get("template"), Help: "Only for a template of your own"})
+			input{Name: "template", Label: "Template", Kind: "area", Value: q.Get("template"), Help: "For the custom template format only"})
 	case alert.Syslog:
-		way.Inputs = append(way.Inputs, line("server", "Log server", "HOST or HOST:PORT"),
-			one("security", "Protection", option{"", "TLS"}, option{alert.TCP, "none, over TCP"}, option{alert.UDP, "none, over UDP: nobody notices what gets lost"}))
+		way.Inputs = append(way.Inputs, line("server", "Syslog server", "HOST or HOST:PORT"),
+			one("security", "Encryption", option{"", "TLS"}, option{alert.TCP, "none (TCP)"}, option{alert.UDP, "none (UDP; lost messages go undetected)"}))
 	case alert.SNMP:
 		certificates.Inputs = nil
 		way.Inputs = append(way.Inputs, line("server", "SNMP manager", "HOST or HOST:PORT"), line("user", "SNMPv3 user", ""),
-			secret("password", "Authentication passphrase", "8 characters or more"), secret("privacy", "Privacy passphrase", "Empty: the same"),
+			secret("password", "Authentication passphrase", "At least 8 characters"), secret("privacy", "Privacy passphrase", "Empty: same as the authentication passphrase"),
 			one("authentication", "Authentication", option{"", "SHA-256"}, option{"sha512", "SHA-512"}, option{"sha", "SHA-1"}), one("encryption", "Encryption", option{"", "AES"}, option{alert.Plain, "none"}),
-			input{Name: "unconfirmed", Label: "The manager takes only traps", Kind: "check", Value: q.Get("unconfirmed")})
+			input{Name: "unconfirmed", Label: "Send traps instead of informs", Kind: "check", Value: q.Get("unconfirmed")})
 	case alert.Collector:
 		way.Inputs = append(way.Inputs,
-			one("format", "What is sent", option{"", "the log's own lines, by syslog"}, option{alert.ATNA, "DICOM audit messages (IHE ATNA), by syslog"}, option{alert.FHIR, "FHIR AuditEvents"}),
-			line("server", "For syslog: the server", "HOST or HOST:PORT"),
-			one("security", "Protection of syslog", option{"", "TLS"}, option{alert.TCP, "none, for a relay on each member itself"}),
-			input{Name: "url", Label: "For FHIR: the server's base URL", Kind: "unseen", Help: address.Help}, header,
-			line("since", "Only events from this time on", "Like 2026-01-31 (UTC) or 2026-01-31T09:00:00Z. Empty: all that the logs have"))
+			one("format", "Format", option{"", "native log records over syslog"}, option{alert.ATNA, "DICOM audit messages (IHE ATNA) over syslog"}, option{alert.FHIR, "FHIR AuditEvents"}),
+			line("server", "Syslog server", "HOST or HOST:PORT"),
+			one("security", "Syslog encryption", option{"", "TLS"}, option{alert.TCP, "none (for a local relay on each member)"}),
+			input{Name: "url", Label: "FHIR base URL", Kind: "unseen", Help: address.Help}, header,
+			line("since", "Only events since", "For example 2026-01-31 (UTC) or 2026-01-31T09:00:00Z. Empty: all stored events"))
 	case alert.Heartbeat:
-		way.Inputs = append(way.Inputs, address, input{Name: "every", Label: "Minutes between two heartbeats", Kind: "number", Value: q.Get("every"), Help: "Empty: 1"})
+		way.Inputs = append(way.Inputs, address, input{Name: "every", Label: "Heartbeat interval (minutes)", Kind: "number", Value: q.Get("every"), Help: "Empty: 1"})
 	}
 	if kind == alert.Email || kind == alert.Syslog {
-		way.Inputs = append(way.Inputs, input{Name: "heads", Label: "It also gets the heads of the sealed logs, once a day", Kind: "check", Value: q.Get("heads")})
+		way.Inputs = append(way.Inputs, input{Name: "heads", Label: "Also send the heads of the sealed logs daily", Kind: "check", Value: q.Get("heads")})
 	}
-	f := sheet{Button: "Add the receiver", Back: "/receivers", Groups: []group{way}}
+	f := sheet{Button: "Add receiver", Back: "/receivers", Groups: []group{way}}
 	if len(more.Inputs) > 0 {
 		f.Groups = append(f.Groups, more)
 	}
 	if (&alert.Settings{Kind: kind}).TakesAlarms() {
-		f.Groups = append(f.Groups, group{Title: "What it is told, and when", Inputs: []input{
-			one("severity", "Alarms", option{"", "all"}, option{string(alarms.Act), "only those that want somebody now"}, option{string(alarms.Careful), "only those that can wait"}),
-			line("guests", "Of those about guests only these", "Names with commas between them. Empty: all"),
-			{Name: "hours", Label: "Only at these times", Kind: "area", Value: q.Get("hours"), Help: "One in each line, like mon-fri 08:00-18:00 or daily 22:00-06:00. Empty: always"},
-			line("zone", "Time zone", "Like Europe/Berlin. Empty: UTC"),
-			{Name: "after", Label: "Minutes to wait for an acknowledgement first", Kind: "number", Value: q.Get("after"), Help: "Leave it empty to tell at once"},
-			{Name: "remind", Label: "Minutes between reminders", Kind: "number", Value: q.Get("remind"), Help: "Leave it empty for one each hour. 0: none"},
+		f.Groups = append(f.Groups, group{Title: "Filters and timing", Inputs: []input{
+			one("severity", "Alarms", option{"", "all"}, option{string(alarms.Act), "urgent alarms only"}, option{string(alarms.Careful), "non-urgent alarms only"}),
+			line("guests", "Limit guest alarms to these guests", "Comma-separated names. Empty: all"),
+			{Name: "hours", Label: "Only at these times", Kind: "area", Value: q.Get("hours"), Help: "One range per line, such as mon-fri 08:00-18:00 or daily 22:00-06:00. Empty: always"},
+			line("zone", "Time zone", "For example Europe/Berlin. Empty: UTC"),
+			{Name: "after", Label: "Escalation delay (minutes)", Kind: "number", Value: q.Get("after"), Help: "Notify only if an alarm is still unacknowledged. Empty: notify immediately"},
+			{Name: "remind", Label: "Reminder interval (minutes)", Kind: "number", Value: q.Get("remind"), Help: "Empty: hourly. 0: no reminders"},
 		}})
 	}
 	if len(certificates.Inputs) > 0 {
@@ -100,16 +100,16 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	}
 	o := &view{Heading: "New receiver: " + kindWords[i].Way, Lead: "For " + kindWords[i].Told + "."}
 	if name != "" {
-		f.Button = "Change the receiver"
-		o.Heading, o.Lead = "Change "+name, "It is told anew of everything that is open."
+		f.Button = "Save receiver"
+		o.Heading, o.Lead = "Edit "+name, "All active alarms are sent to it again."
 		if kind == alert.Collector {
-			o.Lead = "With another server, format or time it gets all events again, from that time on."
+			o.Lead = "Changing the server, format or start time resends all events since the start time."
 		}
 	}
 	wrong.at(&f)
 	if wrong != nil {
 		o.Tone, o.status = careful, http.StatusBadRequest
-		o.Lead = "Passwords and URLs have to be typed again."
+		o.Lead = "Passwords and URLs must be entered again."
 	}
 	o.Body = struct {
 		Sheet sheet
@@ -197,7 +197,7 @@ func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddRece
 			r.Since, err = time.Parse(time.DateOnly, since)
 		}
 		if err != nil {
-			wrong.put("since", "Give a time like 2026-01-31 or 2026-01-31T09:00:00Z")
+			wrong.put("since", "Enter a time such as 2026-01-31 or 2026-01-31T09:00:00Z")
 		}
 	}
 	if s := q.Get("severity"); s != "" {
@@ -214,11 +214,11 @@ func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddRece
 
 // aboutReceivers are words of refusals, and the fields that they are about. The first one that fits counts.
 var aboutReceivers = []blamed{
-	{"receiver's name", "name"}, {"there is a receiver", "name"}, {"mail address", "to"}, {"a mail goes to", "to"}, {"certificates has changed", "url"}, {"token's URL", "token_url"}, {"client's secret", "client_secret"}, {"client's ID", "client_id"}, {"the scope", "scope"}, {"a token needs", "token_url"},
-	{"its key", "key"}, {"certificate is shown", "certificate"}, {"certificate that is shown", "certificate"}, {"certificates", "ca"}, {"is no server", "server"}, {"URL", "url"},
-	{"SNMPv3 user", "user"}, {"password", "password"}, {"passphrase", "password"}, {"template", "template"}, {"time zone", "zone"}, {"the hours", "hours"}, {"spans of hours", "hours"},
-	{"events go to", "server"}, {"events go over", "security"},
-	{"a heartbeat comes", "every"}, {"passed on after", "after"}, {"a reminder comes", "remind"}, {"guest's name", "guests"},
+	{"receiver's name", "name"}, {"already exists", "name"}, {"mail address", "to"}, {"a mail goes to", "to"}, {"certificates has changed", "url"}, {"token's URL", "token_url"}, {"client's secret", "client_secret"}, {"client's ID", "client_id"}, {"the scope", "scope"}, {"a token needs", "token_url"},
+	{"its key", "key"}, {"client certificate", "certificate"}, {"certificate file", "ca"}, {"certificates", "ca"}, {"is not a server", "server"}, {"URL", "url"},
+	{"SNMPv3 user", "user"}, {"password", "password"}, {"passphrase", "password"}, {"template", "template"}, {"time zone", "zone"}, {"the hours", "hours"}, {"time ranges", "hours"},
+	{"events are sent to", "server"}, {"events are sent over", "security"},
+	{"heartbeat interval", "every"}, {"escalation delay", "after"}, {"reminder interval", "remind"}, {"guest's name", "guests"},
 }
 
 func blameReceiver(e *console.Error) faults {

@@ -19,12 +19,12 @@ var kindWords = []struct {
 	Kind      alert.Kind
 	Way, Told string
 }{
-	{alert.Email, "Mail", "people, who get few messages"},
-	{alert.Webhook, "Chat or webhook", "a chat, or a program of your own"},
+	{alert.Email, "Mail", "people, with batched messages"},
+	{alert.Webhook, "Chat or webhook", "a chat service or your own application"},
 	{alert.Syslog, "Syslog", "a log server or SIEM"},
 	{alert.SNMP, "SNMP", "a network management system"},
-	{alert.Heartbeat, "Heartbeat", "a monitoring system, which notices when none comes"},
-	{alert.Collector, "Collector of events", "a SIEM or an audit repository, which gets every event and no alarms"},
+	{alert.Heartbeat, "Heartbeat", "a monitoring system that detects missing heartbeats"},
+	{alert.Collector, "Event collector", "a SIEM or audit repository that receives all events, but no alarms"},
 }
 
 // told is a receiver as the page shows it.
@@ -36,7 +36,7 @@ type told struct {
 }
 
 func asTold(r console.Receiver) told {
-	t := told{Receiver: r, To: strings.Join(r.To, ", "), Wishes: wishes(&r.Settings), Tone: quiet, State: "no message yet"}
+	t := told{Receiver: r, To: strings.Join(r.To, ", "), Wishes: wishes(&r.Settings), Tone: quiet, State: "nothing sent yet"}
 	t.To = cmp.Or(t.To, r.Server, r.Site)
 	for _, k := range kindWords {
 		if k.Kind == r.Kind {
@@ -45,11 +45,11 @@ func asTold(r console.Receiver) told {
 	}
 	switch {
 	case !r.FailingSince.IsZero():
-		t.Tone, t.State = act, "not reached"
+		t.Tone, t.State = act, "unreachable"
 	case len(r.Failures) > 0:
-		t.Tone, t.State = careful, "reached, with trouble"
+		t.Tone, t.State = careful, "reachable, with errors"
 	case !r.Last.IsZero():
-		t.Tone, t.State = well, "reached"
+		t.Tone, t.State = well, "reachable"
 	}
 	return t
 }
@@ -60,17 +60,17 @@ func wishes(r *alert.Settings) string {
 		return "every " + span(r.Every().Seconds())
 	}
 	if r.Kind == alert.Collector {
-		return "every event, as " + strings.ToUpper(r.Format)
+		return "all events, as " + strings.ToUpper(r.Format)
 	}
-	said := []string{"every alarm"}
+	said := []string{"all alarms"}
 	if len(r.Severities) == 1 {
-		said[0] = map[alarms.Severity]string{alarms.Act: "only what wants somebody now", alarms.Careful: "only what can wait"}[r.Severities[0]]
+		said[0] = map[alarms.Severity]string{alarms.Act: "urgent alarms only", alarms.Careful: "non-urgent alarms only"}[r.Severities[0]]
 	}
 	if len(r.Guests) > 0 {
-		said = append(said, "of guests only "+listed(r.Guests, "and"))
+		said = append(said, "guest alarms only for "+listed(r.Guests, "and"))
 	}
 	if r.AfterSeconds > 0 {
-		said = append(said, "once nobody has acknowledged it for "+span(float64(r.AfterSeconds)))
+		said = append(said, "if unacknowledged for "+span(float64(r.AfterSeconds)))
 	}
 	if len(r.Hours) > 0 {
 		said = append(said, strings.Join(r.Hours, " and ")+" "+cmp.Or(r.Zone, "UTC"))
@@ -100,12 +100,12 @@ func lookReceivers(v *visit) (*view, error) {
 		collectors += b2i(r.Kind == alert.Collector)
 		b.Receivers = append(b.Receivers, t)
 	}
-	o := &view{Heading: count(len(all)-collectors, "receiver is told of alarms", "receivers are told of alarms"), Tone: well, Body: b}
+	o := &view{Heading: count(len(all)-collectors, "receiver is notified of alarms", "receivers are notified of alarms"), Tone: well, Body: b}
 	switch {
 	case people == 0:
-		o.Heading, o.Lead, o.Tone = "Nobody is told of alarms", "Whoever does not look at these pages hears of nothing.", careful
+		o.Heading, o.Lead, o.Tone = "No alert receiver is configured", "No notifications are sent, so alarms can go unnoticed.", careful
 	case silent > 0:
-		o.Heading, o.Tone = fmt.Sprintf("%d of %s can't be reached", silent, count(len(all), "receiver", "receivers")), act
+		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), act
 	}
 	return o, nil
 }
@@ -172,7 +172,7 @@ func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string,
 func removeReceiver(v *visit, q url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	if q.Get("name") != name {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name that was typed is not %s. Nothing was done.", name)
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
 	}
 	return "/receivers", nil, v.run(api.RemoveReceiver.Request(name, console.RemoveReceiverRequest{}), nil)
 }
@@ -184,13 +184,13 @@ func testReceiver(v *visit, _ url.Values) (string, *view, error) {
 	if err := v.run(api.TestReceiver.Request(name, console.TestReceiverRequest{}), &t); err != nil {
 		return "", nil, err
 	}
-	o := &view{Heading: fmt.Sprintf("%s has reached %s", t.Member, t.Name), Lead: "Look whether the test is there. Any member may have to send alerts one day: test on the pages of the others too.", Tone: well, Body: t}
+	o := &view{Heading: fmt.Sprintf("%s delivered the test to %s", t.Member, t.Name), Lead: "Check that the test message arrived. Any member may have to send alerts, so repeat the test in each member's web console.", Tone: well, Body: t}
 	switch {
 	case !t.Arrived:
-		o.Heading, o.Tone = fmt.Sprintf("%s does not reach %s", t.Member, t.Name), act
-		o.Lead = "Alarms do not arrive there from this member."
+		o.Heading, o.Tone = fmt.Sprintf("%s cannot reach %s", t.Member, t.Name), act
+		o.Lead = "This member cannot deliver alerts to the receiver."
 	case t.Error != "":
-		o.Heading, o.Tone = fmt.Sprintf("%s has not reached all of %s", t.Member, t.Name), careful
+		o.Heading, o.Tone = fmt.Sprintf("%s reached only some recipients of %s", t.Member, t.Name), careful
 	}
 	return "", o, nil
 }

@@ -15,7 +15,7 @@ import (
 func TestReceiversTellWhetherTheyAreReached(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	for role, want := range map[string][]string{
-		"administrator": {"1 of 3 receivers can&#39;t be reached", "403 Forbidden", "only what wants somebody now, daily 19:00-07:00 and sat,sun 07:00-19:00 Europe/Berlin", `action="/receivers/night/test"`, `href="/receivers/night"`, `href="/new-receiver/email"`},
+		"administrator": {"1 of 3 receivers cannot be reached", "403 Forbidden", "urgent alarms only, daily 19:00-07:00 and sat,sun 07:00-19:00 Europe/Berlin", `action="/receivers/night/test"`, `href="/receivers/night"`, `href="/new-receiver/email"`},
 		"operator":      {`action="/receivers/night/test"`, "!" + `href="/receivers/night"`, "!/new-receiver/"},
 		"auditor":       {"night@hospital.example", "!" + `action="/receivers/night/test"`, "!/new-receiver/"},
 	} {
@@ -27,7 +27,7 @@ func TestReceiversTellWhetherTheyAreReached(t *testing.T) {
 			}
 		}
 	}
-	if _, page := get(t, New(invented.Calm().Set("/receivers", []invented.M{}), nil), "/receivers"); !strings.Contains(page, "Nobody is told of alarms</h1>") {
+	if _, page := get(t, New(invented.Calm().Set("/receivers", []invented.M{}), nil), "/receivers"); !strings.Contains(page, "No alert receiver is configured</h1>") {
 		t.Error(page)
 	}
 }
@@ -91,7 +91,7 @@ func TestANewReceiver(t *testing.T) {
 			t.Errorf("%s is %v", name, sent[name])
 		}
 	}
-	site.Refuse = console.Errorf(console.CodeInvalid, "the token's URL begins with https:// and a host, and this one does not")
+	site.Refuse = console.Errorf(console.CodeInvalid, "the token's URL must begin with https:// and a host")
 	if page := post(w, "/new-receiver/email", typed).Body.String(); strings.Contains(page, "hunter") || !strings.Contains(page, `id="token_url-wrong"`) || !strings.Contains(page, `value="app"`) {
 		t.Error(page)
 	}
@@ -100,8 +100,8 @@ func TestANewReceiver(t *testing.T) {
 // A refusal stands beside its field. What was typed is kept, except for secrets.
 func TestAReceiverIsRefused(t *testing.T) {
 	for says, id := range map[string]string{
-		`"x" can't be a mail address; give one like ann@hospital.example`: "to", `"x" is no server; give HOST:PORT`: "server", `there is no time zone "x"`: "zone",
-		"a mail server wants a user and a password, or neither": "password", "no majority answers": "",
+		`"x" is not a valid mail address; specify one like ann@hospital.example`: "to", `"x" is not a server address; specify HOST:PORT`: "server", `unknown time zone "x"`: "zone",
+		"the mail server's user and password must be set together": "password", "no quorum": "",
 	} {
 		site := invented.Night().WithPast(time.Now())
 		site.Refuse = console.Errorf(console.CodeInvalid, "%s", says)
@@ -116,11 +116,11 @@ func TestAReceiverIsRefused(t *testing.T) {
 func TestAReceiverIsTestedAndRemoved(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	w := New(site, nil)
-	if a := post(w, "/receivers/night/test", nil); a.Code != http.StatusOK || !strings.Contains(a.Body.String(), "b has reached night</h1>") {
+	if a := post(w, "/receivers/night/test", nil); a.Code != http.StatusOK || !strings.Contains(a.Body.String(), "b delivered the test to night</h1>") {
 		t.Error(a.Code, a.Body)
 	}
 	site.Set("/receivers/night/test", invented.M{"name": "night", "member": "b", "error": "connection refused"})
-	if a := post(w, "/receivers/night/test", nil); !strings.Contains(a.Body.String(), "b does not reach night</h1>") || !strings.Contains(a.Body.String(), "connection refused") {
+	if a := post(w, "/receivers/night/test", nil); !strings.Contains(a.Body.String(), "b cannot reach night</h1>") || !strings.Contains(a.Body.String(), "connection refused") {
 		t.Error(a.Body)
 	}
 	before := len(site.Orders())
@@ -137,7 +137,7 @@ func TestACollectorIsAddedAndShown(t *testing.T) {
 	site := invented.Calm().Set("/receivers", []invented.M{siem})
 	w := New(site, nil)
 	for page, has := range map[string][]string{
-		"/receivers":      {"Nobody is told of alarms</h1>", "every event, as ATNA", "events that wait: 12", `href="/new-receiver/collector"`},
+		"/receivers":      {"No alert receiver is configured</h1>", "all events, as ATNA", "queued events: 12", `href="/new-receiver/collector"`},
 		"/receivers/siem": {`value="atna" selected`, `value="2026-01-31T00:00:00Z"`},
 	} {
 		_, text := get(t, w, page)

@@ -21,7 +21,7 @@ func (v *visit) report() (*report.Report, error) {
 	month := cmp.Or(v.URL.Query().Get("month"), now.Format("2006-01"))
 	at, err := time.ParseInLocation("2006-01", month, now.Location())
 	if err != nil {
-		return nil, console.Errorf(console.CodeInvalid, "%q is no month like 2026-12", month)
+		return nil, console.Errorf(console.CodeInvalid, "invalid month %q: use the format 2026-12", month)
 	}
 	found, err := v.coverageIn(at)
 	if err != nil {

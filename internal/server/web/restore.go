@@ -48,14 +48,14 @@ const (
 )
 
 var (
-	afterwards    = guestField{Name: "then", Label: "Afterwards it", Choices: []string{staysStopped, startsAlone, starts}}
-	whatToKeep    = guestField{Name: "what", Label: "It keeps", Choices: []string{disksOnly, withMemory}, Help: "For its memory a guest without a replica stands still for a moment"}
-	newName       = guestField{Name: "as", Label: "Name of the new guest", Must: true}
+	afterwards    = guestField{Name: "then", Label: "When finished", Choices: []string{staysStopped, startsAlone, starts}}
+	whatToKeep    = guestField{Name: "what", Label: "Include", Choices: []string{disksOnly, withMemory}, Help: "Saving memory briefly pauses a guest that has no replica"}
+	newName       = guestField{Name: "as", Label: "New guest name", Must: true}
 	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
 	whichBackup   = []guestField{
 		{Name: "point", Label: "Restore point", Options: pointOptions},
 		{Name: "directory", Label: "Or a backup directory on one of the hosts"},
-		{Name: "backup", Label: "Number of the backup", Help: "As in the names of its files. Empty: the newest. The next page shows its date"},
+		{Name: "backup", Label: "Backup number", Help: "As in the backup's file names. Empty: the latest. The next page shows its date"},
 	}
 )
 
@@ -70,7 +70,7 @@ func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	}
 	var err error
 	if r.Backup, err = strconv.Atoi(q.text("backup")); q.text("backup") != "" && (err != nil || r.Backup < 1) {
-		q.reject("%q is no number from 1 on", q.text("backup"))
+		q.reject("%q is not a positive integer", q.text("backup"))
 	}
 	return r
 }
@@ -84,26 +84,26 @@ func restoreAsBody(g *console.Guest, q *formValues) console.RestoreRequest {
 
 // diskOrders are those about snapshots, restores and clones.
 var diskOrders = []order[*console.Guest]{
-	{ID: "cancel", Title: "Stop copying its disks", Notice: "What is being restored, cloned or kept of the disks of %[1]s is thrown away. The guest stays as it is.",
+	{ID: "cancel", tab: backupsTab, Title: "Cancel disk job", Notice: "Cancels a running restore, clone or snapshot of %[1]s and discards the partial data. The guest is not changed.",
 		fits:   func(g *console.Guest) bool { return len(cancellable(g)) > 0 },
-		Fields: []guestField{{Name: "for", Label: "The copy for", Offers: cancellable}},
+		Fields: []guestField{{Name: "for", Label: "Target guest", Offers: cancellable}},
 		call: bind(api.CancelDiskJob, func(_ *console.Guest, q *formValues) console.CancelRequest {
 			return console.CancelRequest{For: q.Get("for")}
 		})},
-	{ID: "snapshot", Group: copiesGroup, Title: "Make a snapshot", Notice: "The disks of %[1]s are kept as they are now, on one of its hosts. If it has an agent, its file systems are frozen for a moment.",
-		Fields: []guestField{{Name: "snapshot", Label: "Name of the snapshot", Must: true}, {Name: "note", Label: "What it is for"}, whatToKeep,
-			{Name: "days", Label: "Days to keep it", Zero: "until it is deleted", Must: true, Now: func(*console.Guest) string { return "7" }}},
+	{ID: "snapshot", Group: copiesGroup, Title: "Create snapshot", Notice: "Saves the current state of the disks of %[1]s on one of its hosts. With a guest agent, file systems are frozen briefly.",
+		Fields: []guestField{{Name: "snapshot", Label: "Snapshot name", Must: true}, {Name: "note", Label: "Description"}, whatToKeep,
+			{Name: "days", Label: "Retention (days)", Zero: "keep until deleted", Must: true, Now: func(*console.Guest) string { return "7" }}},
 		call: bind(api.CreateSnapshot, func(_ *console.Guest, q *formValues) console.SnapshotRequest {
 			return console.SnapshotRequest{Snapshot: q.text("snapshot"), Note: q.Get("note"), KeepSeconds: q.number("days", 24*60*60), Memory: q.Get("what") == withMemory}
 		})},
-	{ID: "snapshot-schedule", Group: schedulesGroup, Title: "Snapshots by a schedule", Notice: "%[1]s gets a snapshot at these times while it runs, and the first one at once. There is an alarm when one is not made.",
+	{ID: "snapshot-schedule", Group: schedulesGroup, Title: "Snapshot schedule", Notice: "Creates a snapshot of %[1]s now, and at these times while it is running. A missed snapshot raises an alarm.",
 		Fields: []guestField{
-			{Name: "when", Label: "Schedule", Help: `Like "daily 02:00" or "every 6h". Empty: none`, Now: func(g *console.Guest) string { return snapshotPlan(g).When }},
-			{Name: "zone", Label: "Time zone", Help: "Like Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return snapshotPlan(g).Zone }},
-			{Name: "days", Label: "Days to keep each", Must: true, Now: func(g *console.Guest) string {
+			{Name: "when", Label: "Schedule", Help: `For example "daily 02:00" or "every 6h". Empty: none`, Now: func(g *console.Guest) string { return snapshotPlan(g).When }},
+			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return snapshotPlan(g).Zone }},
+			{Name: "days", Label: "Retention (days)", Must: true, Now: func(g *console.Guest) string {
 				return strconv.FormatFloat(snapshotPlan(g).Keep().Hours()/24, 'f', -1, 64)
 			}},
-			{Name: "what", Label: "Each keeps", Offers: func(g *console.Guest) []string { // what it has comes first
+			{Name: "what", Label: "Include", Offers: func(g *console.Guest) []string { // what it has comes first
 				if snapshotPlan(g).Memory {
 					return []string{withMemory, disksOnly}
 				}
@@ -114,17 +114,17 @@ var diskOrders = []order[*console.Guest]{
 			return console.ScheduleSnapshotsRequest{SnapshotPlan: console.SnapshotPlan{When: q.text("when"), Zone: q.text("zone"),
 				KeepSeconds: int64(q.number("days", 24*60*60)), Memory: q.Get("what") == withMemory, NoFreeze: snapshotPlan(g).NoFreeze}}
 		})},
-	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "A new guest gets a copy of the disks of %[1]s, whose users notice nothing. It has the same host name and fixed IP addresses.",
+	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",
 		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, afterwards},
 		call:   bind(api.CloneGuest, restoreAsBody)},
-	{ID: "revert", Group: copiesGroup, Title: "Go back to a snapshot", Typed: true, Notice: "%[1]s gets the disks of a snapshot, and its memory if it has one. All that it has written since is lost, and disks that it got later are empty.",
+	{ID: "revert", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
 		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
-		Fields: []guestField{whichSnapshot, {Name: "what", Label: "It gets", Choices: []string{allItHas, disksOnly}}, afterwards}},
-	{ID: "restore", Group: copiesGroup, Title: "Restore a backup", Typed: true, Notice: "%[1]s gets the disks of a backup. All that it has written since is lost, and disks that it got later are empty.",
+		Fields: []guestField{whichSnapshot, {Name: "what", Label: "Revert", Choices: []string{allItHas, disksOnly}}, afterwards}},
+	{ID: "restore", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
 		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), afterwards), call: bind(api.RestoreGuest, restoreBody)},
-	{ID: "restore-as", Group: copiesGroup, Title: "Restore a backup as a new guest", Notice: "A new guest gets the disks of a backup of %[1]s, which stays as it is.",
+	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
 		Fields: append(slices.Clone(whichBackup), newName, afterwards), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
-	{ID: "delete-snapshot", Group: copiesGroup, Title: "Delete a snapshot", Typed: true, Notice: "%[1]s can't go back to this snapshot any more. Its other ones stay as they are.",
+	{ID: "delete-snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}
 		})},

@@ -26,8 +26,8 @@ var withSnapshot = invented.M{
 func TestPageOfAGuestWithSnapshots(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	site.Set("/guests/kept", withSnapshot)
-	_, page := get(t, New(site, nil), "/guests/kept")
-	for _, want := range []string{"The clone for twin on a", `value="25"`, "has failed: no room", "3.0 GiB on b", "kept until", "&lt;b&gt;12"} {
+	_, page := get(t, New(site, nil), "/guests/kept/backups")
+	for _, want := range []string{"The clone for twin on a", `value="25"`, "failed: no room", `"Size">3.0 GiB<`, `"Host">b<`, `"Expires"><time datetime="2026-12-08T10:00:00Z"`, "&lt;b&gt;12"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page has no %q", want)
 		}
@@ -45,7 +45,7 @@ func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
 	if _, page := get(t, w, "/guests"); !strings.Contains(page, `action="/restore/lost/cancel"`) || strings.Contains(page, "The restore for ehr-web") {
 		t.Errorf("the list of guests:\n%s", page)
 	}
-	if answer := post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"x"}}); answer.Code != 400 || !strings.Contains(answer.Body.String(), "no number") {
+	if answer := post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"x"}}); answer.Code != 400 || !strings.Contains(answer.Body.String(), "not a positive integer") {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 	post(w, "/restore", url.Values{"name": {"lost"}, "directory": {"/b"}, "backup": {"3"}, "bridge": {"lan"}, "then": {starts}, "reviewed": {"yes"}})

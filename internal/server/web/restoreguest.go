@@ -24,11 +24,11 @@ func lookRestore(v *visit) (*view, error) {
 }
 
 func restoreForm(q url.Values, wrong faults) *view {
-	inputs := []input{{Name: "name", Label: "Name that the guest had", Must: true, Help: "The names of the backup's files begin with it"}}
-	for _, f := range append(slices.Clone(whichBackup), guestField{Name: "bridge", Label: "Bridge of its network cards", Help: "Empty: those that it had"}, afterwards) {
+	inputs := []input{{Name: "name", Label: "Original guest name", Must: true, Help: "The prefix of the backup's file names"}}
+	for _, f := range append(slices.Clone(whichBackup), guestField{Name: "bridge", Label: "Bridge for its NICs", Help: "Empty: the original bridges"}, afterwards) {
 		in := input{Name: f.Name, Label: f.Label, Help: f.Help, Must: f.Must}
 		for _, c := range f.Choices {
-			in.Options = append(in.Options, option{c, c})
+			in.Options = append(in.Options, option{c, choiceLabel(c)})
 		}
 		inputs = append(inputs, in)
 	}
@@ -37,7 +37,7 @@ func restoreForm(q url.Values, wrong faults) *view {
 	}
 	f := sheet{Button: "Restore", Back: "/guests", Groups: []group{{Inputs: inputs}}}
 	wrong.at(&f)
-	o := &view{Heading: "Restore a guest", Lead: "A guest that this cluster does not have is made as its backup describes it, with its UUID and MAC addresses.", Body: f}
+	o := &view{Heading: "Restore a guest", Lead: "Recreates a guest that does not exist in this cluster from its backup, with the original UUID and MAC addresses.", Body: f}
 	if wrong != nil {
 		o.Tone, o.status = careful, http.StatusBadRequest
 	}
@@ -56,7 +56,7 @@ func takeRestore(v *visit, q url.Values) (string, *view, error) {
 	var plan console.DiskJobBegun
 	switch err := v.run(api.RestoreGuest.Request(name, body), &plan); {
 	case len(plan.GivenUp) > 0, errors.Is(err, &console.Error{Code: console.CodeNeedsConfirmation}):
-		return "", restoreForm(q, faults{"name": "There is a guest " + strconv.Quote(name) + ". Its own page restores it."}), nil
+		return "", restoreForm(q, faults{"name": "Guest " + strconv.Quote(name) + " already exists. Restore it from its Backups tab."}), nil
 	case err != nil:
 		return "", restoreForm(q, faults{"": asError(err).Message}), nil
 	case !reviewed(q):

@@ -30,22 +30,52 @@ func lookRestorePoints(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A guest that runs is restored beside itself, and one that does not exist is created.
-	page, g := "/guests/"+url.PathEscape(name), &console.Guest{}
+	o := &view{
+		Heading: name + " has " + count(len(points), "restore point", "restore points"),
+		Lead:    "Each contains all writes acknowledged before its time. To restore in place, stop the guest first.",
+		Tabs:    backupsTab.links(name),
+	}
+	g := &console.Guest{}
+	if v.get("/guests/"+url.PathEscape(name), g) != nil {
+		g, o.Tabs = nil, nil
+	}
+	o.Body = v.pointList(name, g, points)
+	return o, nil
+}
+
+// pointList is a table of restore points.
+type pointList struct {
+	Page, Restore, Action string
+	MayRestore            bool
+	Points                []console.RestorePoint
+	Older                 int    // how many are not listed
+	Problem               string // why there is no list
+}
+
+// pointList chooses how points are restored: a running guest as a new one, and one that does not exist (g is nil) by creating it.
+func (v *visit) pointList(name string, g *console.Guest, points []console.RestorePoint) pointList {
+	page := "/guests/" + url.PathEscape(name)
 	restore, action := page+"/do/restore?", "Restore"
-	if v.get(page, g) != nil {
+	if g == nil {
 		restore = "/restore?name=" + url.QueryEscape(name) + "&"
 	} else if !restorable(g) {
 		restore, action = page+"/do/restore-as?", "Restore as a new guest"
 	}
-	return &view{
-		Heading: name + " has " + count(len(points), "restore point", "restore points"),
-		Lead:    "Each holds every write that was acknowledged before its time. To replace the guest's own disks, stop it first.",
-		Body: struct {
-			Page, Restore, Action string
-			Points                []console.RestorePoint
-		}{page, restore + "point=", action, points},
-	}, nil
+	return pointList{Page: page, Restore: restore + "point=", Action: action, MayRestore: v.who.can(api.RestoreGuest), Points: points}
+}
+
+// pointsShown is how many restore points the backups tab lists.
+const pointsShown = 10
+
+// backups adds the newest restore points. The rest of the tab works without them.
+func (b *guestBody) backups(v *visit, _ string) {
+	points, err := v.restorePoints(b.Name)
+	older := max(0, len(points)-pointsShown)
+	b.RestorePoints = v.pointList(b.Name, b.Guest, points[:len(points)-older])
+	b.RestorePoints.Older = older
+	if err != nil {
+		b.RestorePoints.Problem = complaint(asError(err))
+	}
 }
 
 // restorable says whether a guest's disks may be replaced: it is stopped, or its hosts may be lost.
@@ -86,12 +116,12 @@ func reviewRestore(plan console.DiskJobBegun, q url.Values) *view {
 		source = "snapshot " + plan.Snapshot
 	}
 	if !plan.New {
-		back += "/" + url.PathEscape(plan.Guest)
+		back += "/" + url.PathEscape(plan.Guest) + string(backupsTab)
 	}
 	return &view{
 		form: "restorereview", Tone: act,
 		Heading: fmt.Sprintf("Restore %s as of %s?", plan.Guest, restorepoint.FormatTime(plan.Time)),
-		Lead:    fmt.Sprintf("The disks come from %s on %s.", plain.Text(source), plan.Host),
+		Lead:    fmt.Sprintf("The disks are restored from %s on %s.", plain.Text(source), plan.Host),
 		Body: struct {
 			console.DiskJobBegun
 			Fields url.Values

@@ -99,7 +99,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	at := "/guests/" + url.PathEscape(name) + "/console?bytes="
 	if err == nil && !v.who.can(api.TypeOnConsole) {
-		err = console.Errorf(console.CodeForbidden, "the consoles of guests are for operators and administrators")
+		err = console.Errorf(console.CodeForbidden, "the serial console requires the operator or administrator role")
 	}
 	if err != nil {
 		e := asError(err)
@@ -108,7 +108,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	}
 	id, k, give := w.screens.take(v.who.Name, name, r.URL.Query().Get("id"))
 	if k == nil {
-		http.Error(rw, "too many consoles are open at this member", http.StatusTooManyRequests)
+		http.Error(rw, "too many serial consoles are open on this member", http.StatusTooManyRequests)
 		return
 	}
 	defer give()

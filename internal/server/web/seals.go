@@ -24,10 +24,10 @@ func lookSeals(v *visit) (*view, error) {
 			page.Open = append(page.Open, f.Member)
 		}
 	}
-	o := &view{Heading: "The logs are sealed", Lead: "Each member keeps a copy of the others' logs, and cosigns it. These are the ones that " + page.Member + " holds.", Tone: well, Body: page}
+	o := &view{Heading: "The logs are sealed", Lead: "Each member stores and cosigns a copy of the other members' logs. These are the logs on " + page.Member + ".", Tone: well, Body: page}
 	switch {
 	case len(page.Open) > 0:
-		o.Heading, o.Tone = "A member has not kept to what it had signed", careful
+		o.Heading, o.Tone = "A member's log contradicts what it signed earlier", careful
 	case !slices.ContainsFunc(page.Logs, func(l console.SealedLog) bool { return l.Current && l.Member == page.Member && l.Cosigned > 0 }):
 		o.Heading, o.Tone = "No other member has cosigned the logs of "+page.Member, careful
 	}

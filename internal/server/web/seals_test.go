@@ -13,7 +13,7 @@ import (
 func TestThePageOfSeals(t *testing.T) {
 	site := invented.Calm().WithSeals(time.Now()).Set("/seals/archive", "a tar file")
 	status, page := get(t, New(site, nil), "/seals")
-	for _, want := range []string{"A member has not kept to what it had signed", "The events of b, ended", "what it had &lt;b&gt;signed", "<option>b</option>"} {
+	for _, want := range []string{"A member&#39;s log contradicts what it signed earlier", "The events of b, closed", "what it had &lt;b&gt;signed", "<option>b</option>"} {
 		if status != http.StatusOK || !strings.Contains(page, want) {
 			t.Fatalf("%q is missing: %d %s", want, status, page)
 		}

@@ -146,11 +146,11 @@ type found struct {
 func lookSearch(v *visit) (*view, error) {
 	asked, only := strings.TrimSpace(v.URL.Query().Get("q")), v.URL.Query().Get("in")
 	if utf8.RuneCountInString(asked) > maxQuery {
-		return nil, console.Errorf(console.CodeInvalid, "A search has at most %d characters. Leave some words out.", maxQuery)
+		return nil, console.Errorf(console.CodeInvalid, "A search is limited to %d characters. Use fewer words.", maxQuery)
 	}
 	s := &search{visit: v, query: parseQuery(asked)}
 	if len(s.query) == 0 {
-		return &view{Heading: "What do you look for?", Lead: "The field at the top finds guests by name, address, tag or note, and machines, alarms, orders, settings, events and places of the manual."}, nil
+		return &view{Heading: "Search the cluster and the manual", Lead: "Use the field at the top to find guests by name, address, tag or note, as well as members, alarms, actions, settings, events and sections of the manual."}, nil
 	}
 	var all []found
 	total, most, whole := 0, hitsShown, true
@@ -168,7 +168,7 @@ func lookSearch(v *visit) (*view, error) {
 		}
 		f := found{ID: k.id, Title: k.title, Hits: hits[:min(len(hits), most)], More: max(0, len(hits)-most), Remark: s.remark}
 		if err != nil {
-			f.Remark, whole = "These were not searched: "+complaint(asError(err)), false
+			f.Remark, whole = "Not searched: "+complaint(asError(err)), false
 		}
 		if only == "" {
 			f.All = "/search?" + url.Values{"q": {asked}, "in": {k.id}}.Encode()
@@ -179,7 +179,7 @@ func lookSearch(v *visit) (*view, error) {
 	}
 	o := &view{Heading: count(total, "result", "results") + " for “" + asked + "”", Body: all}
 	if total == 0 {
-		o.Heading, o.Lead = "Nothing is found for “"+asked+"”", "A result has all of the words. Try fewer, or a part of a name. IP addresses of guests are known only where a note or a drill names them."
+		o.Heading, o.Lead = "No results for “"+asked+"”", "Try fewer words or part of a name. A guest's IP address is found only if it appears in a note or a drill."
 	}
 	if !whole {
 		o.Tone = careful

@@ -46,12 +46,12 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%q: wanted %s first, and no %q in\n%s", words, c.first, c.not, page)
 		}
 	}
-	for words, want := range map[string]string{"": "What do you look for?", `"" ,`: "What do you look for?", "xyzzy": "Nothing is found", "\xff(": "Nothing is found", "open page": `href="/manual/console#an-open-page"`} {
+	for words, want := range map[string]string{"": "Search the cluster and the manual", `"" ,`: "Search the cluster and the manual", "xyzzy": "No results", "\xff(": "No results", "open page": `href="/manual/console#an-open-page"`} {
 		if page := finds(t, site, words); !strings.Contains(page, want) {
 			t.Errorf("%q: no %s in\n%s", words, want, page)
 		}
 	}
-	if status, page := get(t, New(site, nil), "/search?q="+strings.Repeat("ä", maxQuery+1)); status != http.StatusBadRequest || !strings.Contains(page, "at most 200 characters") {
+	if status, page := get(t, New(site, nil), "/search?q="+strings.Repeat("ä", maxQuery+1)); status != http.StatusBadRequest || !strings.Contains(page, "is limited to 200 characters") {
 		t.Error(status, page)
 	}
 }
@@ -68,14 +68,14 @@ func TestSearchLeavesOut(t *testing.T) {
 	refused := console.Errorf(console.CodeForbidden, "not for viewers")
 	site.Set("/session", invented.M{"name": "x", "role": "viewer"}).Set("/users", refused).Set("/receivers", refused).Set("/history", refused)
 	for words, link := range secrets {
-		if page := finds(t, site, words); strings.Contains(page, link) || strings.Contains(page, "not searched") {
+		if page := finds(t, site, words); strings.Contains(page, link) || strings.Contains(page, "Not searched") {
 			t.Errorf("a viewer finds %s:\n%s", words, page)
 		}
 	}
 	for want, history := range map[string]any{
-		"These were not searched: The log is busy.": console.Errorf(console.CodeFailed, "the log is busy"),
-		"The events of a are missing":               invented.History(invented.M{"logs": []invented.M{{"name": "a", "missing": "it does not answer"}}}),
-		"Only the newest 2000 were searched":        invented.History(invented.M{"older": true}),
+		"Not searched: The log is busy.":            console.Errorf(console.CodeFailed, "the log is busy"),
+		"The events of a are missing":               invented.History(invented.M{"logs": []invented.M{{"name": "a", "missing": "it is not responding"}}}),
+		"Only the latest 2000 events were searched": invented.History(invented.M{"older": true}),
 	} {
 		if page := finds(t, site.Set("/history", history), "pacs"); !strings.Contains(page, want) || !strings.Contains(page, `href="/guests/pacs"`) {
 			t.Errorf("no %q in\n%s", want, page)

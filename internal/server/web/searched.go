@@ -2,13 +2,9 @@ package web
 
 import (
 	"fmt"
-	"html"
-	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/api"
@@ -34,13 +30,13 @@ var searched = []struct {
 	find      func(*search) ([]thing, error)
 }{
 	{"guests", "Guests", (*search).guests},
-	{"machines", "Machines", (*search).members},
+	{"machines", "Members", (*search).members},
 	{"alarms", "Alarms", (*search).open},
-	{"orders", "Orders and settings of guests", (*search).orders},
+	{"orders", "Guest actions and settings", (*search).orders},
 	{"pages", "Pages, users, receivers and sites", (*search).pages},
-	{"configuration", "Configuration of machines", func(s *search) ([]thing, error) { i, err := manualIndex(); return s.among(i.keys), err }},
+	{"configuration", "Configuration keys", func(s *search) ([]thing, error) { i, err := manualIndex(); return s.among(i.keys), err }},
+	{"manual", "Manual", func(s *search) ([]thing, error) { i, err := manualIndex(); return i.search(s.query), err }},
 	{"events", "Events", (*search).history},
-	{"manual", "Manual", func(s *search) ([]thing, error) { i, err := manualIndex(); return s.among(i.sections), err }},
 }
 
 func (s *search) allGuests() ([]console.Guest, error) {
@@ -66,8 +62,8 @@ func guestFacts(g *console.Guest) []fact {
 	for _, n := range g.Snapshots {
 		facts = append(facts, fact{"snapshot", n.Name + " " + n.Note})
 	}
-	return append(facts, fact{"address in drills", g.Drill.Usual().Address}, fact{"UUID", g.Spec.Identity.UUID}, fact{"serial number", g.Spec.Identity.Serial},
-		fact{"medium", g.Spec.CDROM.Medium}, fact{"medium", g.Spec.CDROM.Second.Medium})
+	return append(facts, fact{"drill address", g.Drill.Usual().Address}, fact{"UUID", g.Spec.Identity.UUID}, fact{"serial number", g.Spec.Identity.Serial},
+		fact{"ISO image", g.Spec.CDROM.Medium}, fact{"ISO image", g.Spec.CDROM.Second.Medium})
 }
 
 func (s *search) members() ([]thing, error) {
@@ -107,7 +103,7 @@ func (s *search) orders() (hits []thing, err error) {
 	all, err := s.allGuests()
 	for i := range ofGuests.orders {
 		o := &ofGuests.orders[i]
-		told := o.Title + " " + o.ID
+		told := o.Title + " " + o.ID + " " + o.keywords
 		for _, f := range o.Fields {
 			told += " " + f.Label
 		}
@@ -140,7 +136,7 @@ func (s *search) pages() ([]thing, error) {
 		return thing{Title: title, Link: link, Facts: []fact{{"", about}}}
 	}
 	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
-		page("Placement", "/placement", "the pool of hosts, and whether there is room for the loss of one")}
+		page("Placement", "/placement", "host pool and failover capacity")}
 	offer := func(p permission, pages ...thing) {
 		if s.who.can(p) {
 			things = append(things, pages...)
@@ -148,12 +144,12 @@ func (s *search) pages() ([]thing, error) {
 	}
 	offer(api.CreateGuest, page("New guest", "/create", "create a virtual machine (VM)"), page("Import a guest", "/import", "from another hypervisor"))
 	offer(api.RestoreGuest, page("Restore a guest", "/restore", "from a backup"))
-	offer(api.IssueToken, page("New machine", "/join", "let a host or a witness join"))
+	offer(api.IssueToken, page("Add member", "/join", "join a new host or witness"))
 	var failed error
 	for _, l := range []struct{ path, title, about, one string }{
 		{"/users", "Users", "roles and tokens", "user"},
-		{"/receivers", "Receivers", "who is told of alarms: alerts by mail, chat, SNMP, syslog", "receiver"},
-		{"/sites", "Sites", "copies at other sites", "site"},
+		{"/receivers", "Receivers", "alarm notifications: alerts by mail, chat, SNMP, syslog", "receiver"},
+		{"/sites", "Sites", "site copies for disaster recovery", "site"},
 	} {
 		var named []struct {
 			Name string `json:"name"`
@@ -189,43 +185,8 @@ func (s *search) history() (hits []thing, err error) {
 	}
 	remarks := l.end.Gaps()
 	if l.Older != "" {
-		remarks = append(remarks, fmt.Sprintf("only the newest %d were searched: the page of events selects from all", eventsSearched))
+		remarks = append(remarks, fmt.Sprintf("only the latest %d events were searched: use the Events page to filter all of them", eventsSearched))
 	}
 	s.remark = capital(strings.Join(remarks, "; "))
 	return hits, nil
 }
-
-// manualThings are the sections of the manual, and the keys of the configuration file that it lists.
-type manualThings struct{ sections, keys []thing }
-
-var (
-	manualHeading = regexp.MustCompile(`<h[2-6] id="([^"]*)">(.*)</h[2-6]>`)
-	manualKey     = regexp.MustCompile(`<tr>\n<td>(<code>.*)</td>\n((?s:.*?))</tr>`)
-	markup        = regexp.MustCompile(`<[^>]*>`)
-)
-
-func unmarked(text string) string { return html.UnescapeString(markup.ReplaceAllString(text, "")) }
-
-// manualIndex is made when somebody searches first.
-var manualIndex = sync.OnceValues(func() (index manualThings, err error) {
-	all, err := manual()
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		c := all[name]
-		headings := manualHeading.FindAllStringSubmatch(string(c.HTML), -1)
-		for i, text := range manualHeading.Split(string(c.HTML), -1) {
-			t := thing{Title: c.Title, Link: "/manual/" + name, Facts: []fact{{"", unmarked(text)}}}
-			if i > 0 {
-				t.Title, t.Link = c.Title+": "+unmarked(headings[i-1][2]), t.Link+"#"+headings[i-1][1]
-			}
-			index.sections = append(index.sections, t)
-			if name != "configuration" || !strings.Contains(text, `<th scope="col">key</th>`) {
-				continue
-			}
-			for _, key := range manualKey.FindAllStringSubmatch(text, -1) {
-				cells := strings.Split(strings.TrimSpace(unmarked(key[2])), "\n")
-				index.keys = append(index.keys, thing{Title: unmarked(key[1]), Link: t.Link, Facts: []fact{{"", cells[len(cells)-1]}}})
-			}
-		}
-	}
-	return index, err
-})

@@ -18,13 +18,13 @@ type severalOrder struct {
 }
 
 var severalOrders = []severalOrder{
-	{"start", "Start", "They boot, each after those that it starts after."},
-	{"switchover", "Move", "Each goes on from its other host. Connections stay, and clients wait for some milliseconds."},
-	{"protect", "Protect", "Each that has no copy gets one. Their users notice nothing."},
-	{"stop", "Stop", "They are shut down as by their power buttons, each before those that it starts after. Their users lose them until they are started again."},
-	{"reset", "Restart at once", "They boot again as by their reset buttons. Whatever they have not saved is lost."},
-	{"suspend", "Suspend", "They stand still, and their hosts save their memory. Their users lose them until they are resumed."},
-	{"resume", "Resume", "They go on where they stood still."},
+	{"start", "Start", "Boots the guests in their start order."},
+	{"switchover", "Switch over", "Moves each guest to its replica's host. Connections stay open; clients see a pause of some milliseconds."},
+	{"protect", "Protect", "Creates a replica for each guest that has none. Users are not affected."},
+	{"stop", "Stop", "Shuts down the guests with the ACPI power button, in reverse start order. They are unavailable until you start them again."},
+	{"reset", "Reset", "Hard-resets the guests. Unsaved data is lost."},
+	{"suspend", "Suspend", "Pauses the guests and saves their memory on their hosts. They are unavailable until you resume them."},
+	{"resume", "Resume", "Resumes the guests from their saved state."},
 }
 
 // severalFor are the orders that somebody may give.
@@ -46,12 +46,12 @@ type severalBody struct {
 func severalAsked(q url.Values) (b severalBody, r console.SeveralRequest, err error) {
 	i := slices.IndexFunc(severalOrders, func(o severalOrder) bool { return o.ID == q.Get("order") })
 	if i < 0 {
-		return b, r, &console.Error{Code: codeNoPage, Message: "There is no such order."}
+		return b, r, &console.Error{Code: codeNoPage, Message: "No such action."}
 	}
 	r = console.SeveralRequest{Order: q.Get("order"), Tag: q.Get("tag"), Wait: console.Wait{WaitSeconds: -1}}
 	if r.Tag == "" {
 		if r.Guests = q["guest"]; len(r.Guests) == 0 {
-			err = console.Errorf(console.CodeInvalid, "No guest is ticked. Go back, and tick some.")
+			err = console.Errorf(console.CodeInvalid, "No guests selected. Go back and select at least one.")
 		}
 	}
 	return severalBody{severalOrder: severalOrders[i], Typed: r.Interrupts()}, r, err
@@ -79,7 +79,7 @@ func takeSeveral(v *visit, q url.Values) (string, *view, error) {
 		return "", nil, err
 	}
 	if number := strconv.Itoa(len(r.Guests)); b.Typed && strings.TrimSpace(q.Get("number")) != number {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The number that was typed is not %s. Nothing was done.", number)
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The number you typed does not match %s. Nothing was changed.", number)
 	}
 	r.Confirm, b.Given = r.Guests, true
 	if err := v.run(api.OrderSeveral.Request("", r), &b.Several); err != nil {
@@ -88,5 +88,5 @@ func takeSeveral(v *visit, q url.Values) (string, *view, error) {
 	if failure := b.Failure(); failure != nil {
 		return "", &view{Heading: b.Title + ": " + failure.Message, Tone: act, Body: b}, nil //nolint:nilerr // the page tells of it
 	}
-	return "", &view{Heading: fmt.Sprintf("%s: ordered for %s", b.Title, count(len(b.Guests), "guest", "guests")), Tone: well, Body: b}, nil
+	return "", &view{Heading: fmt.Sprintf("%s: requested for %s", b.Title, count(len(b.Guests), "guest", "guests")), Tone: well, Body: b}, nil
 }

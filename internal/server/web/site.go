@@ -34,18 +34,18 @@ type hostRoom struct {
 
 func (h hostRoom) told() string {
 	if !h.Answers {
-		return "does not answer"
+		return "is not responding"
 	}
 	if h.Refuses != "" {
-		return "can run no guest now"
+		return "cannot run guests now"
 	}
 	if h.Full {
-		return "has no memory left for guests"
+		return "has no free memory for guests"
 	}
 	if h.Memory == 0 || h.Disk == 0 {
 		return ""
 	}
-	return "has " + size(h.Memory) + " of memory and " + size(h.Disk) + " of disk left"
+	return "has " + size(h.Memory) + " of memory and " + size(h.Disk) + " of disk space free"
 }
 
 // site asks all hosts what they have. Those come first that have the fewest guests.
@@ -66,7 +66,7 @@ func (v *visit) site() (*site, error) {
 		s.Hosts = append(s.Hosts, h)
 	}
 	if len(s.Hosts) == 0 {
-		return nil, console.Errorf(console.CodeUnavailable, "This member knows no host yet. Load the page again.")
+		return nil, console.Errorf(console.CodeUnavailable, "This member has not discovered any hosts yet. Reload the page.")
 	}
 	var under sync.WaitGroup
 	for i := range s.Hosts {

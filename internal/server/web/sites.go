@@ -34,14 +34,14 @@ func lookSites(v *visit) (*view, error) {
 			old, twice = old+b2i(c.Overdue), twice || c.TakenOver
 		}
 	}
-	o := &view{Heading: count(len(all), "other site", "other sites"), Lead: "A takeover by another site loses what a guest has written since its newest copy there.", Body: shown}
+	o := &view{Heading: count(len(all), "other site", "other sites"), Lead: "A site failover loses everything a guest has written since its latest site copy.", Body: shown}
 	switch {
 	case len(all) == 0:
-		o.Heading = "There is no other site yet"
+		o.Heading = "No other site is configured"
 	case twice:
-		o.Heading, o.Tone = "Another site has taken over these guests", act
+		o.Heading, o.Tone = "These guests have failed over to another site", act
 	case old > 0:
-		o.Heading, o.Tone = count(old, "copy is too old or missing", "copies are too old or missing"), careful
+		o.Heading, o.Tone = count(old, "site copy is outdated or missing", "site copies are outdated or missing"), careful
 	}
 	return o, nil
 }
@@ -66,7 +66,7 @@ func takeSite(v *visit, q url.Values) (string, *view, error) {
 		return "/sites", nil, err
 	}
 	return "", &view{
-		Heading: "This is the token of the site " + r.Name, Lead: "It is shown this once, and lets whoever has it deposit copies. Hand it over in private.", Tone: careful,
+		Heading: "Token for site " + r.Name, Lead: "The token is shown only once. Anyone who has it can upload site copies, so share it securely.", Tone: careful,
 		Body: offer{Title: "Token", Answer: set.Token, Page: "/sites"},
 	}, nil
 }
@@ -84,17 +84,18 @@ var ofSites = about[console.Site]{
 		return console.Site{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
 	orders: []order[console.Site]{
-		{ID: "takeover", Title: "Take its guests over", Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, call: bind(api.TakeOverSite, takeoverBody),
-			Notice: "The guests of %[1]s are restored from their newest copies and started here. By typing its name you confirm that %[1]s is off and stays off. Its copies are refused from then on.",
+		{ID: "takeover", Title: "Fail over to this site", Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, call: bind(api.TakeOverSite, takeoverBody),
+			Notice: "Restores the guests of %[1]s from their latest site copies and starts them here. " +
+				"By typing its name you confirm that %[1]s is down and will stay down. Further copies from it are rejected.",
 			Fields: []field[console.Site]{
-				{Name: "bridges", Label: "Bridges", Help: "For each bridge of the guests the one here, like lan=br0, with commas between them"},
-				{Name: "guests", Label: "Guests", Help: "Empty: all that the site has not deleted"},
-				{Name: "accept_older", Label: "Accept an older copy of", Help: "Guests whose newest copy is damaged, with commas between them"},
+				{Name: "bridges", Label: "Bridges", Help: "Comma-separated mappings from guest bridge to local bridge, such as lan=br0"},
+				{Name: "guests", Label: "Guests", Help: "Empty: all guests that the site has not deleted"},
+				{Name: "accept_older", Label: "Allow an older site copy for", Help: "Comma-separated guests whose latest site copy is damaged"},
 			}},
-		{ID: "revoke", Title: "Revoke its token", Typed: true, gone: true, fits: func(t console.Site) bool { return deposits(t) && !t.Revoked },
-			Notice: "%[1]s can deposit no more copies. Those that are here stay, and can be taken over.", call: bind(api.RevokeSite, noSiteFields)},
+		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, fits: func(t console.Site) bool { return deposits(t) && !t.Revoked },
+			Notice: "%[1]s can no longer upload site copies. Existing copies are kept and remain available for site failover.", call: bind(api.RevokeSite, noSiteFields)},
 		{ID: "remove", Title: "Remove", Typed: true, gone: true,
-			Notice: "No more copies go to %[1]s or come from it. No file is deleted.", call: bind(api.RemoveSite, noSiteFields)},
+			Notice: "Stops sending site copies to %[1]s and receiving them from it. No files are deleted.", call: bind(api.RemoveSite, noSiteFields)},
 	},
 }
 
@@ -108,7 +109,7 @@ func takeoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
 		if there, here, is := strings.Cut(pair, "="); is {
 			bridges[strings.TrimSpace(there)] = strings.TrimSpace(here)
 		} else if strings.TrimSpace(pair) != "" {
-			q.reject("%q is not like lan=br0. Nothing was done.", pair)
+			q.reject("Invalid mapping %q: use the format lan=br0. Nothing was changed.", pair)
 		}
 	}
 	return console.SiteTakeoverRequest{Bridges: bridges, Guests: q.list("guests"), AcceptOlder: q.list("accept_older"), Confirm: q.Get("name")}
@@ -124,7 +125,7 @@ func lostSince(answer json.RawMessage) string {
 	for _, g := range t.Guests {
 		text := g.Guest
 		if !g.Time.IsZero() {
-			text += " loses what it has written since " + g.Time.UTC().Format(time.DateTime+" UTC")
+			text += " loses all writes since " + g.Time.UTC().Format(time.DateTime+" UTC")
 		}
 		if g.Error != "" {
 			text += " (" + g.Error + ")"

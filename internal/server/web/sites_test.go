@@ -11,8 +11,8 @@ import (
 func TestThePagesOfSites(t *testing.T) {
 	w := New(invented.Night().WithPast(time.Now()), nil)
 	for path, wants := range map[string][]string{
-		"/sites":                   {"1 copy is too old or missing", "25 % of the next one have arrived"},
-		"/sites/north/do/takeover": {`lab loses what it has written since <time datetime="2026-12-03T02:14:00Z"`, "is off and stays off"},
+		"/sites":                   {"1 site copy is outdated or missing", "25 % of the next one received"},
+		"/sites/north/do/takeover": {`lab loses all writes since <time datetime="2026-12-03T02:14:00Z"`, "is down and will stay down"},
 	} {
 		_, page := get(t, w, path)
 		for _, want := range wants {

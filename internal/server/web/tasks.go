@@ -86,12 +86,12 @@ func lookTasks(v *visit) (*view, error) {
 			b.Over = append(b.Over, task{Task: t})
 		}
 	}
-	o := &view{Heading: "Nothing is going on", Lead: strings.Join(all.Warnings, "; "), Tone: quiet, Body: b}
+	o := &view{Heading: "No tasks are running", Lead: strings.Join(all.Warnings, "; "), Tone: quiet, Body: b}
 	switch {
 	case running == len(all.Tasks) && all.More > 0:
-		o.Heading = "At least " + count(running, "task runs", "tasks run")
+		o.Heading = "At least " + count(running, "task is running", "tasks are running")
 	case running > 0:
-		o.Heading = count(running, "task runs", "tasks run")
+		o.Heading = count(running, "task is running", "tasks are running")
 	}
 	return o, nil
 }
@@ -104,10 +104,10 @@ func lookStopTask(v *visit) (*view, error) {
 	}
 	i := slices.IndexFunc(all.Tasks, func(t console.Task) bool { return t.ID == v.PathValue("id") && t.Stop != nil })
 	if i < 0 {
-		return nil, console.Errorf(console.CodeRefused, "The task is over, or can't be stopped any more.")
+		return nil, console.Errorf(console.CodeRefused, "The task has finished or can no longer be stopped.")
 	}
 	t := all.Tasks[i]
-	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: careful, Body: offer{Title: "Stop the task", Page: "/tasks"}}, nil
+	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: careful, Body: offer{Title: "Stop task", Page: "/tasks"}}, nil
 }
 
 func stopTask(v *visit, _ url.Values) (string, *view, error) {

@@ -20,7 +20,7 @@ func TestTasksOnPages(t *testing.T) {
 	}
 	site.Set("/session", invented.M{"name": "otto", "role": "operator"})
 	_, page := get(t, New(site, nil), "/tasks")
-	if !strings.Contains(page, "3 tasks run") || !strings.Contains(page, "be stopped: the guest is without protection") || strings.Contains(page, "77b0c4d19e3a5f62/stop") {
+	if !strings.Contains(page, "3 tasks are running") || !strings.Contains(page, "be stopped: the guest is unprotected") || strings.Contains(page, "77b0c4d19e3a5f62/stop") {
 		t.Errorf("an operator sees %s", page)
 	}
 }
@@ -38,7 +38,7 @@ func TestSeveralAreConfirmedOnce(t *testing.T) {
 	}
 	form.Set("number", "2")
 	page = post(w, "/several", form).Body.String()
-	if fmt.Sprint(site.Orders()[1].Body["confirm"]) != "[ehr-web reports]" || !strings.Contains(page, "not done for 1 of 2 guests") || !strings.Contains(page, "the guest does not run") {
+	if fmt.Sprint(site.Orders()[1].Body["confirm"]) != "[ehr-web reports]" || !strings.Contains(page, "not done for 1 of 2 guests") || !strings.Contains(page, "the guest is not running") {
 		t.Errorf("%v: %s", site.Orders(), page)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // when is a moment.
 func when(t time.Time) template.HTML {
 	if t.IsZero() {
-		return "not known"
+		return "unknown"
 	}
 	return timeTag(t, time.DateTime, "")
 }

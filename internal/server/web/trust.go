@@ -14,12 +14,12 @@ const (
 // trustOrder switches Secure Boot on or off, and adds a TPM.
 var trustOrder = order[*console.Guest]{
 	ID: "trust", Group: hardwareGroup, Title: "Secure Boot and TPM",
-	Notice: "This waits until %[1]s is stopped. Suspend BitLocker first, or it asks for its recovery key. A TPM can't be taken away.",
+	Notice: "Takes effect after the next stop of %[1]s. Suspend BitLocker first, or it will prompt for the recovery key. A TPM cannot be removed.",
 	fits:   func(g *console.Guest) bool { return g.Spec.Firmware != "" },
 	Fields: []guestField{
 		trustField("secure_boot", "Secure Boot", trustOff, trustOn, func(t pact.Trust) bool { return t.SecureBoot }),
 		trustField("tpm", "TPM", trustOff, trustOn, func(t pact.Trust) bool { return t.TPM }),
-		trustField("firmware", "With a TPM, its firmware is", keepsFirmware, followFirmware, func(t pact.Trust) bool { return t.FollowFirmware }),
+		trustField("firmware", "Firmware (with a TPM)", keepsFirmware, followFirmware, func(t pact.Trust) bool { return t.FollowFirmware }),
 	},
 	call: bind(api.SetHardware, func(_ *console.Guest, q *formValues) console.SetHardwareRequest {
 		return console.SetHardwareRequest{Hardware: pact.Hardware{Trust: &pact.Trust{

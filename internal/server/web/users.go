@@ -24,10 +24,10 @@ func (a account) Tokenless() bool {
 
 // roleWords say what a role is for.
 var roleWords = []struct{ Role, Told string }{
-	{string(access.Viewer), "looks at the cluster and its guests"},
-	{string(access.Auditor), "also reads the event log, and who the users are"},
+	{string(access.Viewer), "views the cluster and its guests"},
+	{string(access.Auditor), "also reads the event log and the user list"},
 	{string(access.Operator), "starts, stops and moves guests, and reads the event log"},
-	{string(access.Administrator), "does everything"},
+	{string(access.Administrator), "has full access"},
 }
 
 func lookUsers(v *visit) (*view, error) {
@@ -44,7 +44,7 @@ func lookUsers(v *visit) (*view, error) {
 	}
 	o := &view{Heading: count(len(users), "user", "users") + ", " + count(admins, "administrator", "administrators")}
 	if soon > 0 {
-		o.Lead = count(soon, "token has", "tokens have") + " ended."
+		o.Lead = count(soon, "token has", "tokens have") + " expired."
 	}
 	o.Body = struct {
 		Users []account
@@ -55,7 +55,7 @@ func lookUsers(v *visit) (*view, error) {
 
 // tokened shows a new token, this once.
 func tokened(u console.NewUser) *view {
-	return &view{Heading: "This is the token of " + u.Name, Lead: "It is shown this once. Whoever has it is " + u.Name + ", so hand it over in private.", Tone: careful, Body: u}
+	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: careful, Body: u}
 }
 
 // addUser makes a user with a token.
@@ -86,7 +86,7 @@ func lookUser(v *visit) (*view, error) {
 	if i < 0 {
 		return nil, &console.Error{Code: codeNoPage}
 	}
-	return &view{Heading: name, Lead: "The role is " + string(all[i].Role) + ".", Body: account{User: all[i], Self: name == v.who.Name}}, nil
+	return &view{Heading: name, Lead: "Role: " + string(all[i].Role) + ".", Body: account{User: all[i], Self: name == v.who.Name}}, nil
 }
 
 func renewUser(v *visit, _ url.Values) (string, *view, error) {
@@ -101,7 +101,7 @@ func renewUser(v *visit, _ url.Values) (string, *view, error) {
 func removeUser(v *visit, q url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	if q.Get("name") != name {
-		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name that was typed is not %s. Nothing was done.", name)
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
 	}
 	return "/users", nil, v.run(api.RemoveUser.Request(name, console.RemoveUserRequest{}), nil)
 }

@@ -33,6 +33,6 @@ func (a *about[T]) warnFirst(v *visit, o *order[T], t T, q url.Values) *view {
 		return nil
 	}
 	page := o.question(f)
-	page.Lead = "Nothing has been changed yet. Submit the form again to go ahead."
+	page.Lead = "Nothing has been changed yet. Submit the form again to continue."
 	return page
 }

@@ -69,7 +69,7 @@ func New(api API, members func() []Member) *Web {
 	w.mux.HandleFunc("POST /seals/archive", w.archive)
 	w.mux.HandleFunc("GET /reports/report.csv", w.download)
 	w.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		w.fail(rw, r, &console.Error{Code: codeNoPage, Message: "There is no such page."})
+		w.fail(rw, r, &console.Error{Code: codeNoPage, Message: "Page not found."})
 	})
 	return w
 }

@@ -31,15 +31,15 @@ func TestFirstLineIsTheAnswer(t *testing.T) {
 		path, heading string
 		also          []string
 	}{
-		{invented.Calm(), "/", "All 12 guests are protected", []string{"Any one of a, b and w may fail.", "Nothing."}},
-		{invented.Night(), "/", "2 of 12 guests would not survive the loss of host a", []string{"Keep a on.", "about 6 min", "ip link set eno2 up", "I take it"}},
+		{invented.Calm(), "/", "All 12 guests are protected", []string{"Any one of a, b and w can fail.", "</i>None."}},
+		{invented.Night(), "/", "2 of 12 guests would not survive the loss of host a", []string{"Do not power off a.", "about 6 min", "ip link set eno2 up", "Acknowledge"}},
 		{invented.Night(), "/wall", "2 of 12 guests would not survive the loss of host a", []string{"pacs"}},
-		{invented.Night(), "/alarms", "1 alarm needs you now", []string{"ben takes care of it", "new disk comes on Friday"}},
+		{invented.Night(), "/alarms", "1 alarm needs immediate attention", []string{"Acknowledged by ben", "new disk comes on Friday"}},
 		{invented.Night(), "/guests", "2 of 11 guests that should run are not protected", []string{"12 guests"}},
 		{invented.Many(1000), "/", "All 1000 guests are protected", []string{"975 more, all protected"}},
-		{invented.Calm().Set("/status", invented.M{"host": "a", "guests": []invented.M{{"name": "old", "state": "stopped"}}}), "/guests", "No guest runs", []string{"1 guest"}},
-		{invented.Many(1000), "/guests?from=100", "Every guest that runs is protected", []string{"Guests 101 to 200 of 1000"}},
-		{invented.Many(1000), "/guests?name=ehr", "Every guest that runs is protected", []string{">2 guests<"}},
+		{invented.Calm().Set("/status", invented.M{"host": "a", "guests": []invented.M{{"name": "old", "state": "stopped"}}}), "/guests", "No guests are running", []string{"1 guest"}},
+		{invented.Many(1000), "/guests?from=100", "All running guests are protected", []string{"Guests 101 to 200 of 1000"}},
+		{invented.Many(1000), "/guests?name=ehr", "All running guests are protected", []string{">2 guests<"}},
 	} {
 		status, page := get(t, New(c.site, nil), c.path)
 		if status != http.StatusOK || !strings.Contains(page, "<title>"+c.heading+" – Pollux</title>") || !strings.Contains(page, ">"+c.heading+"</h1>") {
@@ -158,6 +158,7 @@ func TestNamesStayText(t *testing.T) {
 	w := New(site, func() []Member { return []Member{{Name: evil, URL: "https://10.0.0.1:7702"}} })
 	name := url.PathEscape(evil)
 	for _, path := range []string{"/", "/wall", "/alarms", "/guests", "/guests/" + name, "/guests/" + name + "/do/stop", "/hosts/" + name, "/events?guest=" + name, "/users", "/users/" + name, "/reports",
+		"/guests/" + name + "/hardware", "/guests/" + name + "/backups", "/guests/" + name + "/history",
 		"/load", "/guests/" + name + "/load", "/hosts/" + name + "/load",
 		"/search?q=" + name, "/search?q=script", "/receivers", "/receivers/" + name, "/hosts/" + name + "/do/off", "/create?name=" + name + "&disk=" + name + "&net=" + name, "/import?name=" + name + "&file=" + name + "&from=" + name + "&to=" + name} {
 		status, page := get(t, w, path)
@@ -191,7 +192,7 @@ func TestExports(t *testing.T) {
 
 func TestAnEmptyConsoleSaysWhatToDo(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/ris/console", invented.M{"host": "a", "text": ""})
-	if _, page := get(t, New(site, nil), "/guests/ris/console"); !strings.Contains(page, "can undo it. It has written nothing here yet.") {
+	if _, page := get(t, New(site, nil), "/guests/ris/console"); !strings.Contains(page, "roll it back. There is no serial output yet.") {
 		t.Error(page)
 	}
 }
@@ -203,7 +204,7 @@ func TestAConsoleIsReadOnce(t *testing.T) {
 	if _, page := get(t, w, "/guests/ris/console"); site.times() != 1 || !strings.Contains(page, "ris login:") {
 		t.Errorf("asked %d times: %s", site.times(), page)
 	}
-	if _, answer := get(t, w, "/live?once=1&page=/guests/ris/console"); site.times() != 1 || !strings.Contains(answer, "Text appears once") {
+	if _, answer := get(t, w, "/live?once=1&page=/guests/ris/console"); site.times() != 1 || !strings.Contains(answer, "Output appears once") {
 		t.Errorf("asked %d times: %s", site.times(), answer)
 	}
 	for k := range w.looks.all {
@@ -252,7 +253,7 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 			heading string
 		}{
 			{[]invented.M{first, stopped}, "Every guest was protected since " + since.Format("15:04 on 2 January 2006")},
-			{[]invented.M{first, starts, stopped}, "1 of 2 guests lacked protection in January 2000, for 15m at most"},
+			{[]invented.M{first, starts, stopped}, "1 of 2 guests ran unprotected in January 2000, for 15m at most"},
 			{[]invented.M{stopped}, "No guest was meant to run in January 2000"},
 		} {
 			if _, page := get(t, New(invented.Calm().Set("/coverage", c.guests), nil), "/reports"); !strings.Contains(page, ">"+c.heading+"</h1>") || !strings.Contains(page, "Not meant to run: nodisk.") {
@@ -276,13 +277,13 @@ func TestALostHost(t *testing.T) {
 		}})
 	w := New(site, nil)
 	for path, says := range map[string]string{
-		"/": "<small>last on a</small>", "/wall": "<small>last on a</small>", "/guests/alone": "ran last on</small>", "/hosts/a": "1 guest ran here last, and is down",
+		"/": "<small>last on a</small>", "/wall": "<small>last on a</small>", "/guests/alone": "last ran on</small>", "/hosts/a": "1 guest last ran here and is down",
 	} {
 		_, page := get(t, w, path)
 		if !strings.Contains(page, says) {
 			t.Errorf("%s does not say %q:\n%s", path, says, page)
 		}
-		for _, untrue := range []string{"loss of a would stop no guest", "runs on</small>", "1 guest runs here", "Why it has to stay on"} {
+		for _, untrue := range []string{"failure of a would not stop any guest", "runs on</small>", "1 guest runs here", "Why it must stay powered on"} {
 			if strings.Contains(page, untrue) {
 				t.Errorf("%s says %q:\n%s", path, untrue, page)
 			}
@@ -324,11 +325,11 @@ func TestGreenIsForEveryGuest(t *testing.T) {
 		tone          tone
 		risk          int
 	}{
-		{[]judge.GuestFacts{well, stopped}, "Guest nodisk is protected", "Any one of a, b and w may fail.", "ok", 0},
+		{[]judge.GuestFacts{well, stopped}, "Guest nodisk is protected", "Any one of a, b and w can fail.", "ok", 0},
 		{[]judge.GuestFacts{guest("alone", health.Solo, "a", "a"), guest("first", health.Solo, "b", "b"), guest("pharmacy", health.Solo, "b", "b"), well, stopped},
-			"3 guests have no second host", "Keep a and b on. The loss of w would stop no guest.", "warn", 3},
+			"3 guests have no second host", "Do not power off a and b. A failure of w would not stop any guest.", "warn", 3},
 		{[]judge.GuestFacts{guest("ehr2", health.Starting, "a", "a", "b"), well, stopped}, "Guest ehr2 has not started yet", "", "bad", 1},
-		{[]judge.GuestFacts{guest("ehr", health.Solo, "a", "a", "b"), guest("first", health.Solo, "b", "b"), well}, "Guest ehr would not survive the loss of host a, and guest first has no second host", "Keep a and b on.", "warn", 2},
+		{[]judge.GuestFacts{guest("ehr", health.Solo, "a", "a", "b"), guest("first", health.Solo, "b", "b"), well}, "Guest ehr would not survive the loss of host a, and guest first has no second host", "Do not power off a and b.", "warn", 2},
 	} {
 		var guests []invented.M
 		for _, g := range c.guests {
@@ -346,7 +347,7 @@ func TestGreenIsForEveryGuest(t *testing.T) {
 		if strings.Contains(wall, `class="long"`) != (len(c.heading) > 60) {
 			t.Errorf("a long heading has smaller letters on the wall, so that alarms have room below: %s", wall)
 		}
-		if strings.Contains(page, "may fail.") != (c.tone == "ok") || !strings.Contains(wall, `class="wall `+string(c.tone)+`"`) || strings.Count(page, `<tr class="risk">`) != c.risk {
+		if strings.Contains(page, "can fail.") != (c.tone == "ok") || !strings.Contains(wall, `class="wall `+string(c.tone)+`"`) || strings.Count(page, `<tr class="risk">`) != c.risk {
 			t.Errorf("%s: wanted %s and %d guests at risk in\n%s\n%s", c.heading, c.tone, c.risk, wall, page)
 		}
 	}

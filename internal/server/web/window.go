@@ -24,15 +24,15 @@ func lookWindow(v *visit) (*view, error) {
 }
 
 func windowForm(host string, q url.Values, wrong faults) *view {
-	s := sheet{Button: "Plan maintenance", Back: "/hosts/" + url.PathEscape(host), Groups: []group{{Inputs: []input{
-		{Name: "from", Label: "Begins", Value: q.Get("from"), Help: "As 22:00 or 2027-03-27 22:00. Empty: now, or it has begun"},
-		{Name: "until", Label: "Ends", Value: q.Get("until"), Must: true, Help: "As 04:00 or 2027-03-28 04:00"},
-		{Name: "zone", ID: "readers-zone", Label: "Time zone", Value: q.Get("zone"), Must: true, Help: "As Europe/Berlin"},
-		{Name: "note", Label: "What is done there", Value: q.Get("note")},
+	s := sheet{Button: "Schedule maintenance", Back: "/hosts/" + url.PathEscape(host), Groups: []group{{Inputs: []input{
+		{Name: "from", Label: "Start", Value: q.Get("from"), Help: "For example 22:00 or 2027-03-27 22:00. Empty: now, or already started"},
+		{Name: "until", Label: "End", Value: q.Get("until"), Must: true, Help: "For example 04:00 or 2027-03-28 04:00"},
+		{Name: "zone", ID: "readers-zone", Label: "Time zone", Value: q.Get("zone"), Must: true, Help: "For example Europe/Berlin"},
+		{Name: "note", Label: "Reason", Value: q.Get("note")},
 	}}}}
 	wrong.at(&s)
-	return &view{Heading: "When is " + host + " in maintenance?", Body: s,
-		Lead: "Its guests leave it at the beginning, and it gets its copies again at the end. If it can't be spared then, there is an alarm. Nothing is switched off."}
+	return &view{Heading: "Maintenance window for " + host, Body: s,
+		Lead: "The host is evacuated at the start, and its replicas are resynchronized at the end. If it is still needed at the start, an alarm is raised. Nothing is powered off."}
 }
 
 func takeWindow(v *visit, q url.Values) (string, *view, error) {
@@ -51,7 +51,7 @@ func takeWindow(v *visit, q url.Values) (string, *view, error) {
 	var planned console.PlannedMaintenance
 	switch note := strings.TrimSpace(q.Get("note")); {
 	case len(wrong) > 0:
-		err = console.Errorf(console.CodeInvalid, "the form is wrong")
+		err = console.Errorf(console.CodeInvalid, "invalid form data")
 	case now:
 		err = v.run(api.SetMaintenance.Request(host, console.MaintenanceRequest{On: true, Until: until, Note: note, Wait: noWait}), nil)
 	default:
@@ -66,7 +66,7 @@ func takeWindow(v *visit, q url.Values) (string, *view, error) {
 		again.status = asError(err).Code.HTTPStatus()
 		return "", again, nil
 	case len(planned.Warnings) > 0:
-		return "", &view{form: "order", Heading: "The maintenance of " + host + " is planned, and may not begin", Tone: careful,
+		return "", &view{form: "order", Heading: "Maintenance of " + host + " is scheduled, but might not be able to start", Tone: careful,
 			Body: offer{Title: "Warnings", Page: back, Answer: strings.Join(planned.Warnings, "\n")}}, nil
 	}
 	return back, nil, nil

@@ -170,7 +170,9 @@ func state(t tone, text string) template.HTML {
 
 // openers are words that are no names. Messages of the API begin in lower case, because they also stand within sentences.
 var openers = strings.Fields(`alerts the its this their no too without whether while only all each guest guests host hosts disk disks replica network memory
-	keep replace run start set mend wait bring add plug put make stop look switch check free move give upgrade renew confirm repair ask`)
+	keep replace run start set mend wait bring add plug put make stop look switch check free move give upgrade renew confirm repair ask
+	acknowledge add automatic backup backups cannot choose configure connect correct create delete disable enable enter failover find fix increase install
+	invalid not nothing permission quorum reconnect reduce release remove replication restart restore retry review select specify unknown update use verify`)
 
 // capital begins a text as a sentence does, unless it begins with what may be a name.
 func capital(text string, names ...string) string {
@@ -191,6 +193,7 @@ func person(by string) string { return strings.TrimPrefix(by, "user:") }
 var words = template.FuncMap{
 	"person":  person,
 	"shelve":  shelve,
+	"label":   choiceLabel,
 	"name":    cutName,
 	"capital": capital,
 	"waits": func(a pact.Assignment) []string {

@@ -55,7 +55,10 @@ var shown = []struct {
 	{"guests", "/guests", invented.Night},
 	{"guest", "/guests/ehr-web", night},
 	{"guest-orders-open", "/guests/ehr-web", night},
-	{"guest-backup", "/guests/ehr-db", night},
+	{"guest-backup", "/guests/ehr-db/backups", night},
+	{"guest-snapshots", "/guests/archive/backups", func() *invented.Site { return night().WithBusyTabs(time.Now()) }},
+	{"guest-hardware", "/guests/archive/hardware", func() *invented.Site { return night().WithBusyTabs(time.Now()) }},
+	{"guest-history", "/guests/ehr-web/history", night},
 	{"order-backup-plan", "/guests/ehr-db/do/backup-plan", night},
 	{"placement", "/placement", func() *invented.Site { return night().WithPool() }},
 	{"seals", "/seals", func() *invented.Site { return night().WithSeals(time.Now()) }},
@@ -98,6 +101,8 @@ var shown = []struct {
 	{"reports", "/reports?month=2026-12", night},
 	{"manual", "/manual/troubleshooting#no-majority", night},
 	{"search", "/search?q=ehr", night},
+	{"search-manual", "/search?q=replace+a+failed+node", night},
+	{"manual-contents", "/manual/README", night},
 	{"missing", "/nothing", invented.Night},
 }
 

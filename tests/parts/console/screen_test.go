@@ -77,7 +77,7 @@ func TestScreen(t *testing.T) {
 		do(t, ctx, label, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label=%q]", label))))
 	}
 	do(t, ctx, "open the screen", chromedp.Navigate(s.URL+"/guests/pacs/console"))
-	says("pacs has not switched its screen on")
+	says("pacs has not initialized its screen")
 	shows(displaytest.Pattern(640, 400, 0))
 	p := displaytest.Pattern(800, 600, 0)
 	shows(p)
@@ -112,7 +112,7 @@ func TestScreen(t *testing.T) {
 	m.Gets(t, event{Key: 0x1e})
 	site.way.Lead(nil)
 	browser.Press(t, ctx, "KeyB", "KeyC")
-	says("What you type is on its way. No picture comes just now.")
+	says("Sending your input… The screen is unavailable.")
 	is(t, ctx, "document.getElementById('display').classList.contains('away')")
 	site.way.Lead(display.NewMonitor(m, display.Unprotected))
 	m.Gets(t, event{Key: 0x30}, event{Key: 0x2e})
@@ -121,7 +121,7 @@ func TestScreen(t *testing.T) {
 
 	m.Refuse(display.ErrOff)
 	browser.Press(t, ctx, "KeyD")
-	says("What you typed last may not have arrived. The guest has switched its keyboard off.")
+	says("Your last input may have been lost. The guest has switched its keyboard off.")
 	m.Refuse(nil)
 	browser.Press(t, ctx, "ControlLeft+AltLeft+", "Home") // the way out, with keys that the page never sees released
 	m.Gets(t, event{Hold: display.LeftCtrl}, event{Hold: ctrlAlt}, event{Hold: display.LeftAlt}, event{})

@@ -25,7 +25,7 @@ func TestLongNames(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inspect(t, ctx, "long-"+name, at+invented.Lengthen(path), os.Getenv("POLLUX_SCREENSHOTS"), browser.Widths)
-			is(t, ctx, "!/There is no such|did not work/.test(document.title)")
+			is(t, ctx, "!/not found|request failed/.test(document.title)")
 		})
 	}
 	// What is cut keeps its end, and is whole for who points at it.

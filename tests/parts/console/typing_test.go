@@ -122,10 +122,10 @@ func TestTyping(t *testing.T) {
 
 	// It moves, and is out of reach for a moment.
 	site.mu.Lock()
-	site.host, site.unreached = "b", console.Errorf(console.CodeUnavailable, "a does not answer")
+	site.host, site.unreached = "b", console.Errorf(console.CodeUnavailable, "a is not responding")
 	site.mu.Unlock()
 	press("x")
-	is(t, ctx, "document.getElementById('console-state').textContent === 'What you typed last may not have arrived. a does not answer.'")
+	is(t, ctx, "document.getElementById('console-state').textContent === 'Your last input may have been lost. a is not responding.'")
 	site.mu.Lock()
 	site.unreached = nil
 	site.mu.Unlock()
@@ -148,7 +148,7 @@ func TestAConsoleThatDoesNotOpen(t *testing.T) {
 	pages := web.New(&tty{Site: night(), host: "a", said: "ehr-web login: "}, nil)
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/live/console/") && !opens.Load() {
-			http.Error(w, "too many consoles are open at this member", http.StatusTooManyRequests)
+			http.Error(w, "too many serial consoles are open on this member", http.StatusTooManyRequests)
 			return
 		}
 		pages.ServeHTTP(w, r)
@@ -156,7 +156,7 @@ func TestAConsoleThatDoesNotOpen(t *testing.T) {
 	t.Cleanup(s.CloseClientConnections)
 	t.Cleanup(func() { go s.Close() })
 	do(t, ctx, "open a console", chromedp.Navigate(s.URL+"/guests/ehr-web/console"))
-	is(t, ctx, "document.getElementById('console-state').textContent.startsWith('Nothing comes just now')")
+	is(t, ctx, "document.getElementById('console-state').textContent.startsWith('The serial console is unavailable')")
 	opens.Store(true)
 	is(t, ctx, "document.getElementById('console').innerText.includes('login') && !document.getElementById('console-state').textContent")
 }

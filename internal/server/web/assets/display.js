@@ -7,7 +7,7 @@ const box = document.getElementById('display'), state = document.getElementById(
 const canvas = document.createElement('canvas'), paint = canvas.getContext('2d', {alpha: false});
 Object.assign(canvas, {width: 640, height: 480, tabIndex: 0});
 canvas.setAttribute('role', 'application');
-canvas.setAttribute('aria-label', 'The screen of ' + at.name);
+canvas.setAttribute('aria-label', 'Screen of ' + at.name);
 canvas.setAttribute('aria-describedby', 'display-help');
 box.replaceChildren(canvas);
 
@@ -16,21 +16,21 @@ const say = (more) => {
 	const text = Object.values(Object.assign(notes, more)).filter(Boolean).join(' ');
 	if (state.textContent !== text) state.textContent = text;
 };
-const mayBeLost = 'What you typed last may not have arrived.';
+const mayBeLost = 'Your last input may have been lost.';
 if (document.getElementById('notice')?.dataset.stays) say({input: mayBeLost}); // the page has come from a member that died
 
 // A picture that is not the guest's present one is dimmed.
 let after = '', host = '', source = null, heard = 0, painted = Promise.resolve();
-const away = (why) => { box.classList.add('away'); say({picture: 'No picture comes just now. ' + why}); };
+const away = (why) => { box.classList.add('away'); say({picture: 'The screen is unavailable. ' + why}); };
 const decode = (part) => createImageBitmap(new Blob([Uint8Array.from(atob(part.png), (c) => c.charCodeAt(0))], {type: 'image/png'}));
 const show = async (p) => {
 	const parts = p.parts || [], images = await Promise.all(parts.map(decode));
 	if (canvas.width !== p.width || canvas.height !== p.height) Object.assign(canvas, {width: p.width, height: p.height});
 	images.forEach((image, i) => { paint.drawImage(image, parts[i].x, parts[i].y); image.close(); });
 	box.classList.remove('away');
-	if (host && host !== p.host) say({host: `It has moved to ${p.host}.`});
+	if (host && host !== p.host) say({host: `The guest moved to ${p.host}.`});
 	host = p.host;
-	say({picture: p.blank ? `${at.name} has not switched its screen on.` : '', lights: p.caps_lock ? `Caps Lock is on in ${at.name}.` : ''});
+	say({picture: p.blank ? `${at.name} has not initialized its screen.` : '', lights: p.caps_lock ? `Caps Lock is on in ${at.name}.` : ''});
 };
 const listen = () => {
 	source?.close();
@@ -42,12 +42,12 @@ const listen = () => {
 		heard = Date.now();
 		const said = JSON.parse(e.data);
 		if (said.next) after = said.next;
-		painted = painted.then(() => then(said)).catch(() => { after = ''; again('A picture can not be read.'); });
+		painted = painted.then(() => then(said)).catch(() => { after = ''; again('A screen update could not be decoded.'); });
 	});
 	on('picture', show);
 	on('waits', away);
 	mine.addEventListener('again', listen);
-	mine.onerror = () => again('This member does not answer.');
+	mine.onerror = () => again('This member is not responding.');
 };
 const again = (why) => {
 	source?.close();
@@ -57,7 +57,7 @@ const again = (why) => {
 };
 document.addEventListener('visibilitychange', listen);
 window.addEventListener('pagehide', () => source?.close());
-setInterval(() => { if (source && Date.now() - heard > 20000) again('This member does not answer.'); }, 1000);
+setInterval(() => { if (source && Date.now() - heard > 20000) again('This member is not responding.'); }, 1000);
 listen();
 
 // Events are numbered, so those that a takeover may have swallowed are sent again, and count once.
@@ -68,7 +68,7 @@ let hold = 0, buttons = 0, sent = 0, waiting = [], sending = false;
 const deliver = async (events) => {
 	const body = JSON.stringify({viewer, first: sent + 1, events}), signal = AbortSignal.timeout(againFor);
 	sent += events.length;
-	for (let why = 'This member does not answer.'; ; await sleep(200)) {
+	for (let why = 'This member is not responding.'; ; await sleep(200)) {
 		const r = await fetch(at.input, {method: 'POST', body, signal, keepalive: true}).catch(() => null);
 		if (r && (r.redirected || r.status === 401)) { location.reload(); return 'Log in again.'; }
 		if (r?.ok) return '';
@@ -87,7 +87,7 @@ const send = async (more) => {
 	if (sending) return;
 	for (sending = true; waiting.length; await sleep(pause)) {
 		const events = waiting.splice(0, atOnce), before = notes.input;
-		const slow = setTimeout(() => say({input: 'What you type is on its way.'}), 1000);
+		const slow = setTimeout(() => say({input: 'Sending your input…'}), 1000);
 		const why = await deliver(events);
 		clearTimeout(slow);
 		if (why) waiting = []; // half a password with its Enter is worse than none
@@ -122,7 +122,7 @@ keyboard.onkeyevent = (keysym, code, down) => {
 	} else if (down && place(code)) {
 		strike(place(code), 0);
 	} else if (down) {
-		say({input: 'Your browser does not say where that key is, so it was not sent.'});
+		say({input: 'The key was not sent because your browser reported no key code.'});
 	}
 };
 canvas.addEventListener('focus', () => keyboard.grab());

@@ -113,18 +113,18 @@
 			}
 			for (const m of members) {
 				if (m.name !== body.dataset.host && await answers(m.url)) {
-					notice.textContent = `${here} does not answer. Going on with ${m.name}…`;
+					notice.textContent = `${here} is not responding. Switching to ${m.name}…`;
 					notice.hidden = false;
 					location.href = elsewhere(m);
 					return;
 				}
 			}
-			notice.textContent = `${here} does not answer. This page shows what was known at ${clock.format(heard)}. `;
+			notice.textContent = `${here} is not responding. This page was last updated at ${clock.format(heard)}. `;
 			for (const m of members) {
 				if (m.name === body.dataset.host) continue;
 				const a = document.createElement('a');
 				a.href = elsewhere(m);
-				a.textContent = `Go on with ${m.name}`;
+				a.textContent = `Switch to ${m.name}`;
 				notice.append(a, ' ');
 			}
 			notice.hidden = false;
@@ -139,7 +139,7 @@
 	for (const i of document.querySelectorAll('#readers-zone')) i.value ||= zone || '';
 	const instead = /^#instead-of=(.+)$/.exec(location.hash);
 	if (instead) {
-		notice.textContent = `${decodeURIComponent(instead[1])} does not answer. ${body.dataset.host || 'Another member'} shows this page now.`;
+		notice.textContent = `${decodeURIComponent(instead[1])} is not responding. ${body.dataset.host || 'Another member'} now serves this page.`;
 		notice.hidden = false;
 		notice.dataset.stays = '1';
 		history.replaceState(null, '', location.pathname + location.search);
@@ -149,7 +149,7 @@
 	document.addEventListener('submit', (e) => {
 		const b = e.submitter || e.target.querySelector('button');
 		if (!b || e.target.method !== 'post' || 'download' in e.target.dataset) return; // the page stays after a download
-		setTimeout(() => { b.disabled = true; b.setAttribute('aria-busy', 'true'); b.textContent = b.dataset.busy || 'One moment…'; });
+		setTimeout(() => { b.disabled = true; b.setAttribute('aria-busy', 'true'); b.textContent = b.dataset.busy || 'Please wait…'; });
 	});
 	// Who comes back to a page may find it as it was left: with a button that is busy for ever.
 	window.addEventListener('pageshow', (e) => { if (e.persisted) location.reload(); });

@@ -5,7 +5,7 @@
 	const box = document.getElementById('console'), state = document.getElementById('console-state'), at = box.dataset;
 	const past = document.createElement('pre'), now = document.createElement('pre'), keys = document.createElement('textarea');
 	const pastMax = 2000; // lines
-	keys.setAttribute('aria-label', 'Type on the console of ' + box.dataset.name);
+	keys.setAttribute('aria-label', 'Serial console input for ' + box.dataset.name);
 	keys.setAttribute('aria-describedby', 'console-help');
 	for (const [name, value] of Object.entries({autocapitalize: 'off', autocomplete: 'off', spellcheck: 'false', rows: 1})) keys.setAttribute(name, value);
 	box.replaceChildren(past, now, keys);
@@ -34,8 +34,8 @@
 			now.children[i].replaceWith(row(line));
 		}
 		if (p.rows) { arrows = !!p.arrows; paste = !!p.paste; }
-		if (p.waits) say('Nothing comes just now: ' + p.waits);
-		else if (p.host) { say(host ? `It has moved to ${p.host}.` : ''); host = p.host; }
+		if (p.waits) say('The serial console is unavailable: ' + p.waits);
+		else if (p.host) { say(host ? `The guest moved to ${p.host}.` : ''); host = p.host; }
 		else if (p.rows && state.textContent.startsWith('Nothing')) say('');
 		if (end || p.new) box.scrollTop = box.scrollHeight;
 		const c = now.querySelector('.cursor');
@@ -51,7 +51,7 @@
 		source.addEventListener('again', listen);
 		source.onerror = () => {
 			source.close();
-			say('Nothing comes just now: this member does not open the console. It is tried again.');
+			say('The serial console is unavailable: cannot connect through this member. Retrying.');
 			setTimeout(listen, 1000);
 		};
 	};
@@ -75,8 +75,8 @@
 			if (r && (r.redirected || r.status === 401)) { location.reload(); return; }
 			if (!r || !r.ok) {
 				waiting = ''; // nobody knows what of it has arrived: the console shows it
-				say('What you typed last may not have arrived. ' + (r ? (await r.json().catch(() => ({}))).message || '' : 'This member does not answer.'));
-			} else if (state.textContent.startsWith('What you typed')) say('');
+				say('Your last input may have been lost. ' + (r ? (await r.json().catch(() => ({}))).message || '' : 'This member is not responding.'));
+			} else if (state.textContent.startsWith('Your last input')) say('');
 			await new Promise((done) => setTimeout(done, pause));
 		}
 		sending = false;
@@ -115,7 +115,7 @@
 	keys.addEventListener('paste', (e) => {
 		e.preventDefault();
 		const t = e.clipboardData.getData('text').replace(/\r?\n/g, '\r').replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/g, '');
-		if (t.length > 65536) { say('At most 65,536 characters can be pasted at once. Nothing was pasted.'); return; }
+		if (t.length > 65536) { say('You can paste at most 65,536 characters at a time. Nothing was pasted.'); return; }
 		send(paste ? '\x1b[200~' + t + '\x1b[201~' : t);
 	});
 	box.addEventListener('mouseup', () => { if (getSelection().isCollapsed) keys.focus({preventScroll: true}); });

@@ -18,7 +18,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 		g := g.(M)
 		name := fmt.Sprint(g["name"])
 		s.Set("/guests/"+name, g).Set("/guests/"+name+"/timeline", day(now, fmt.Sprint(g["primary"])))
-		s.Set("/guests/"+name+"/story", M{"at": now.Add(-11 * time.Hour), "sentences": []string{"The other host stopped answering at 15:33.", "The guest went on 0.14 s later, and no connection was lost.", "It was protected again after 34 minutes."}})
+		s.Set("/guests/"+name+"/story", M{"at": now.Add(-11 * time.Hour), "sentences": []string{"The other host stopped answering at 15:33.", "The guest resumed 0.14 s later, and no connection was lost.", "It was protected again after 34 minutes."}})
 		s.Set("/guests/"+name+"/console", M{"host": g["primary"], "text": "[    1.204211] EXT4-fs (vda1): mounted filesystem\r\n[    2.870031] systemd[1]: Reached target multi-user.target\r\n\r\nDebian GNU/Linux 12 " + name + " ttyS0\r\n\r\n" + name + " login: "})
 	}
 	s.Set("/guests", st["guests"])
@@ -26,7 +26,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 	event := func(seq int, ago time.Duration, kind, guest, actor string, detail M) M {
 		return M{"seq": seq, "time": now.Add(-ago), "host": "b", "kind": kind, "guest": guest, "actor": actor, "detail": detail}
 	}
-	s.Set("/fence", M{"when": "always", "devices": []M{{"host": "a", "agent": "fence_ipmilan"}}, "kept_out": []M{{"host": "a", "kind": "unreliable", "by": "b", "reason": "it has lost guests by faults 3 times in a day"}}})
+	s.Set("/fence", M{"when": "always", "devices": []M{{"host": "a", "agent": "fence_ipmilan"}}, "kept_out": []M{{"host": "a", "kind": "unreliable", "by": "b", "reason": "it lost guests in faults 3 times in a day"}}})
 	s.Set("/members/a", M{"name": "a", "lost_with_it": []string{"guest pacs runs there alone"}}).Set("/fence/test", M{"host": "a", "agent": "fence_ipmilan", "power": "on"})
 	s.Set("/tokens", M{"token": "pollux-join-1.eyJhIjoiMTAuNzcuMS4xOjc3MDAifQ.Yx7Vn0c", "name": "c", "role": "host", "expires": now.Add(time.Hour)})
 	s.Set("/receivers", receivers(now)).Set("/receivers/night/test", M{"name": "night", "member": "b", "arrived": true})
@@ -35,7 +35,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 		{"name": "south", "to": M{"address": "10.78.1.1:7702"}, "copies": []M{{"guest": "ehr-db", "time": now.Add(-time.Hour), "sending": true, "bytes": 1, "of_bytes": 4}}},
 	}).Set("/sites/north/takeover", M{"guests": []M{{"guest": "lab", "time": "2026-12-03T02:14:00Z"}}})
 	return s.Set("/history", History(M{},
-		event(4101, 22*time.Minute, "fault", "ehr-web", "", M{"reason": "a does not answer"}),
+		event(4101, 22*time.Minute, "fault", "ehr-web", "", M{"reason": "a is not responding"}),
 		event(4102, 22*time.Minute, "takeover", "ehr-web", "", M{"epoch": 1288120}),
 		event(4103, 20*time.Minute, "fence", "", "", M{"target": "a", "stage": "off"}),
 		event(4104, 12*time.Minute, "operator-order", "pacs", "user:ben", M{"what": "protect"}),

@@ -99,7 +99,7 @@ func Night() *Site {
 		r["state"], r["ready"], r["percent"], r["seconds_left"], r["reasons"] = state, false, percent, left, reasons
 		r["sentence"] = "It would not survive the loss of a."
 	}
-	change(5, "syncing", 62, 340, reason("filling", "b", "its copy on b is being filled", "wait until it is complete, and keep a on"))
+	change(5, "syncing", 62, 340, reason("filling", "b", "its replica on b is synchronizing", "wait until it is complete, and keep a on"))
 	change(9, "unprotected", 0, 0, reason("network-lost", "b", "b has lost the guest's network lan", "plug in the cable of eno2, or run `ip link set eno2 up` on b"))
 	was["guests"].([]M)[8]["state"], was["guests"].([]M)[8]["primary"], was["guests"].([]M)[8]["replica"] = "stopped", "", ""
 	ready["guests"].([]M)[8]["state"], ready["guests"].([]M)[8]["ready"], ready["guests"].([]M)[8]["sentence"] = "stopped", false, "It is stopped."
@@ -115,7 +115,7 @@ func Night() *Site {
 	return s.Set("/alarms", []M{
 		{"id": "card-a1", "code": "network-lost", "severity": "act", "host": "b", "subject": "lan", "text": "Host b has lost the network lan, which 5 guests use", "remedy": "Plug in the cable of eno2, or run `ip link set eno2 up` on b.", "since": Began.Add(11 * time.Minute), "manual": "troubleshooting.md#a-guest-is-unprotected"},
 		{"id": "key-1", "code": "key-copy", "severity": "careful", "text": "No copy of the cluster's key is confirmed", "remedy": "If host a is lost for good, no host can be added. Keep a copy elsewhere and run `pollux cert confirm FILE`.", "since": Began.Add(-48 * time.Hour), "manual": "security.md#certificates"},
-		{"id": "disk-b", "code": "disk-suspect", "severity": "careful", "guest": "ehr-db", "host": "b", "subject": "0", "text": "Disk 0 of guest ehr-db on b is suspect, 3 reads have failed", "remedy": "Replace the storage under it.", "since": Began.Add(-3 * time.Hour),
+		{"id": "disk-b", "code": "disk-suspect", "severity": "careful", "guest": "ehr-db", "host": "b", "subject": "0", "text": "Disk 0 of guest ehr-db on b is suspect, 3 reads have failed", "remedy": "Replace the underlying storage.", "since": Began.Add(-3 * time.Hour),
 			"acknowledged": M{"by": "ben", "at": Began.Add(-2 * time.Hour), "note": "new disk comes on Friday"}},
 	})
 }

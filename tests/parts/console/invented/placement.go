@@ -4,9 +4,9 @@ package invented
 func (s *Site) WithPool() *Site {
 	const gib = 1 << 30
 	return s.Set("/placement", M{
-		"on": false, "patience_seconds": 600, "waits": []string{"no replica moves while guest pacs lacks a copy"},
+		"on": false, "patience_seconds": 600, "waits": []string{"no replica moves while guest pacs has none"},
 		"forecast": M{
-			"sentence": "If a is lost, 2 guests stay without a copy: placement only advises until `pollux placement on`.",
+			"sentence": "If a is lost, 2 guests stay without a replica: placement only advises until `pollux placement on`.",
 			"hosts": []M{
 				{"host": "a", "room": "north", "labels": []string{"licensed"}, "memory_bytes": 240 * gib, "taken_bytes": 176 * gib, "bare": []string{"ehr-db", "ehr-web"}, "missing_bytes": 96 * gib},
 				{"host": "b", "room": "south", "memory_bytes": 240 * gib, "taken_bytes": 160 * gib, "fixed": []string{"reports"}},
@@ -16,7 +16,7 @@ func (s *Site) WithPool() *Site {
 			"broken": []M{{"guest": "ehr-web", "text": "it runs on a with ehr-db"}},
 		},
 		"steps": []M{
-			{"guest": "pacs", "do": "fill", "to": "c", "why": "it has no copy, and d is lost"},
+			{"guest": "pacs", "do": "fill", "to": "c", "why": "it has no replica, and d is lost"},
 			{"guest": "ehr-web", "do": "switch", "from": "a", "to": "b", "why": "it runs on a with ehr-db"},
 		},
 	})
