@@ -22,7 +22,15 @@ const (
 
 var manualSynonyms = []string{
 	"guest vm", "host node server", "failover takeover", "quorum majority", "delete remove", "upgrade update", "mail email",
-	"cpu vcpu processor", "memory ram", "certificate cert", "restart reboot", "grow resize enlarge extend", "failed dead broken",
+	"cpu vcpu processor", "memory ram", "certificate cert", "restart reboot", "failed dead died broken",
+	"grow resize enlarge extend expand increase", "alert notification notify", "totp 2fa mfa",
+}
+
+var phrasalVerb = regexp.MustCompile(`(?i)\b(log in|log out|back up|shut down|fail over|fail back|switch over|roll back)\b`)
+
+// joinVerbs spells two-word verbs like their nouns, so that "log in" finds "login" instead of logs.
+func joinVerbs(text string) string {
+	return phrasalVerb.ReplaceAllStringFunc(text, func(verb string) string { return strings.ReplaceAll(verb, " ", "") })
 }
 
 // manualThings are the sections of the manual, and the keys of the configuration file that it lists.
@@ -75,7 +83,9 @@ var manualIndex = sync.OnceValues(func() (m manualThings, err error) {
 				s.weight = referenceWeight
 			}
 			m.sections = append(m.sections, s)
-			documents = append(documents, textsearch.Document{{Text: heading, Weight: headingWeight}, {Text: c.Title, Weight: pageTitleWeight}, {Text: s.text, Weight: 1}})
+			documents = append(documents, textsearch.Document{
+				{Text: joinVerbs(heading), Weight: headingWeight}, {Text: c.Title, Weight: pageTitleWeight}, {Text: joinVerbs(s.text), Weight: 1},
+			})
 			if name == "configuration" {
 				m.keys = append(m.keys, configurationKeys(body, s.link)...)
 			}
@@ -99,7 +109,7 @@ func configurationKeys(section, link string) (keys []thing) {
 
 // search returns the matching sections, best first.
 func (m manualThings) search(q query) (things []thing) {
-	text := strings.Join(q, " ")
+	text := joinVerbs(strings.Join(q, " "))
 	hits := slices.DeleteFunc(m.index.Search(text), func(h textsearch.Hit) bool {
 		return h.Coverage < minCoverage || !m.sections[h.Doc].hasIdentifiers(q)
 	})

@@ -46,7 +46,7 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%q: wanted %s first, and no %q in\n%s", words, c.first, c.not, page)
 		}
 	}
-	for words, want := range map[string]string{"": "Search the cluster and the manual", `"" ,`: "Search the cluster and the manual", "xyzzy": "No results", "\xff(": "No results", "open page": `href="/manual/console#an-open-page"`} {
+	for words, want := range map[string]string{"": "Search the cluster and the manual", `"" ,`: "Search the cluster and the manual", "xyzzy": "No results", "\xff(": "No results", "live updates": `href="/manual/console#live-updates"`} {
 		if page := finds(t, site, words); !strings.Contains(page, want) {
 			t.Errorf("%q: no %s in\n%s", words, want, page)
 		}
