@@ -1,14 +1,17 @@
 package judge
 
 import (
+	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
+
+var update = flag.Bool("update", false, "rewrite the generated blocks of the manual")
 
 // with is b as a place with some obstacles.
 func with(all ...obstacle) Place {
@@ -69,15 +72,15 @@ func TestPurposesAreInOrder(t *testing.T) {
 
 // titles are the rows' names in the manual.
 var titles = map[obstacle]string{
-	unfit: "has a processor that can't run the guest", fenced: "is being fenced", silent: "has no daemon that answers", ends: "shuts down, or whose daemon ends",
-	failing: "is kept out: its hardware is about to fail", flapping: "is kept out: it has lost guests again and again", maintained: "is in maintenance",
-	cutOff: "has lost a network of the guest",
+	unfit: "Incompatible CPU", fenced: "Being fenced", silent: "Daemon not responding", ends: "Host or daemon shutting down",
+	failing: "Quarantined for failing hardware", flapping: "Quarantined for repeated faults", maintained: "In maintenance",
+	cutOff: "Guest network down",
 }
 
 // The manual has the table as it is in the code.
 func TestManualHasTheTable(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("| a host that… | gets a copy | takes over by an order | takes over because the guest's host has a fault | because that is in maintenance, or its daemon ends | because that is switched off |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| State of the target host | New replica | Manual switchover | Evacuation after a fault | Maintenance or daemon stop | Host shutdown |\n|---|---|---|---|---|---|\n")
 	for o := range obstacles {
 		fmt.Fprintf(&b, "| %s |", titles[o])
 		for purpose := range purposes {
@@ -89,11 +92,5 @@ func TestManualHasTheTable(t *testing.T) {
 		}
 		b.WriteString("\n")
 	}
-	page, err := os.ReadFile("../../docs/readiness.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(page), b.String()) {
-		t.Errorf("docs/readiness.md has another table. This is the right one:\n%s", &b)
-	}
+	generated.Check(t, "../../docs/readiness.md", "eligibility", b.String(), *update)
 }

@@ -193,6 +193,11 @@ func TestShownCommandsRunOnFiles(t *testing.T) {
 				words[i] = filepath.Join(dir, word)
 			}
 		}
+		if words[0] == "disk" && !slices.Contains(words, "--force") { // another page's example may have the same target
+			if err := os.Remove(words[3]); err != nil && !os.IsNotExist(err) {
+				t.Fatal(err)
+			}
+		}
 		var out bytes.Buffer
 		p := &program{}
 		root := p.rootCommand()

@@ -64,18 +64,6 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-func TestPagesAreFound(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name := range files(t, ".md") {
-		if filepath.Dir(name) == "docs" && !strings.Contains(string(readme), "]("+name) {
-			t.Errorf("README.md does not lead to %s", name)
-		}
-	}
-}
-
 var named = regexp.MustCompile(`\b(docs|tests|internal|guests)/[A-Za-z0-9_/-]+\.md\b`)
 
 func TestNamedPagesExist(t *testing.T) {
@@ -98,9 +86,9 @@ func TestNamedPagesExist(t *testing.T) {
 
 // The check itself finds what is wrong.
 func TestBrokenLinksAreFound(t *testing.T) {
-	anchors := map[string][]string{"docs/a.md": headings("# One `pollux x` two\n\n## Same\n\n    ## code\n\n## Same\n## [x](y.md), & z"), "README.md": nil}
+	anchors := map[string][]string{"docs/a.md": headings("# One `pollux x` two\n\n## Same\n\n    ## code\n\n## Same\n## [x](y.md), & z\n<a id=\"old\"></a>"), "README.md": nil}
 	for link, good := range map[string]bool{
-		"#one-pollux-x-two": true, "#same": true, "#same-1": true, "#same-2": false, "#code": false, "#x--z": true,
+		"#one-pollux-x-two": true, "#same": true, "#same-1": true, "#same-2": false, "#code": false, "#x--z": true, "#old": true,
 		"a.md#same": true, "../README.md": true, "README.md": false, "b.md": false, "https://example.org/x.md#y": true, "../tests": true,
 	} {
 		if why := broken("docs/a.md", link, anchors); (why == "") != good {
@@ -135,9 +123,10 @@ func broken(page, link string, anchors map[string][]string) string {
 }
 
 var (
-	code     = regexp.MustCompile("`[^`]*`")
-	linkText = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
-	linkTo   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	code      = regexp.MustCompile("`[^`]*`")
+	linkText  = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	anchorTag = regexp.MustCompile(`^<a id="([^"]+)"></a>$`)
+	linkTo    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 )
 
 func linksOf(text string) (all []string) {
@@ -163,10 +152,13 @@ func prose(text string) (lines []string) {
 	return lines
 }
 
-// headings are the anchors that GitHub makes of a page's headings.
+// headings are the anchors that GitHub makes of a page's headings, and the explicit ones of renamed headings.
 func headings(text string) (anchors []string) {
 	seen := map[string]int{}
 	for _, l := range prose(text) {
+		if m := anchorTag.FindStringSubmatch(l); m != nil {
+			anchors = append(anchors, m[1])
+		}
 		title := strings.TrimLeft(l, "#")
 		if title == l || !strings.HasPrefix(title, " ") {
 			continue

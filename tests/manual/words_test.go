@@ -152,9 +152,9 @@ func literals(t *testing.T) (all []string) {
 // What scripts look for stands in the manual, all of it.
 func TestStableWordsAreExplained(t *testing.T) {
 	for _, c := range []struct{ page, source, one string }{
-		{"docs/commands.md", "cluster/judge/health/health.go", "Protected"},
-		{"docs/commands.md", "cluster/judge/health/health.go", "NoMajority"},
-		{"docs/commands.md", "cluster/hostinfo/fencing.go", "FenceWaiting"},
+		{"docs/readiness.md", "cluster/judge/health/health.go", "Protected"},
+		{"docs/readiness.md", "cluster/judge/health/health.go", "NoMajority"},
+		{"docs/fencing.md", "cluster/hostinfo/fencing.go", "FenceWaiting"},
 		{"docs/events.md", "audit/event.go", "Takeover"},
 	} {
 		b, err := os.ReadFile(filepath.Join(root, c.page))

@@ -1,24 +1,23 @@
 package overlap
 
 import (
+	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
 
+var update = flag.Bool("update", false, "rewrite the generated blocks of the manual")
+
 func TestTheManualHasTheTable(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/tasks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for offline, columns := range map[bool][]Operation{false: onlineColumns, true: offlineColumns} {
 		var want strings.Builder
-		want.WriteString("| requested |")
+		want.WriteString("| Request |")
 		for _, c := range columns {
 			fmt.Fprintf(&want, " %s |", c)
 		}
@@ -37,9 +36,11 @@ func TestTheManualHasTheTable(t *testing.T) {
 				fmt.Fprintf(&want, " %s |", cell)
 			}
 		}
-		if !strings.Contains(string(manual), want.String()+"\n\n") {
-			t.Errorf("docs/tasks.md lacks this table:\n%s", &want)
+		block := "online"
+		if offline {
+			block = "offline"
 		}
+		generated.Check(t, "../../../docs/tasks.md", block, want.String()+"\n", *update)
 	}
 }
 

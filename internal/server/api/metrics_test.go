@@ -1,12 +1,9 @@
 package api
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"net/http/httptest"
-	"os"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/alert/desk"
 	"github.com/pollux-ha/pollux/internal/server/overview"
+	blocks "github.com/pollux-ha/pollux/tests/manual/generated"
 )
 
 // crowd is a cluster in which a number of guests run on the member that answers. Each metric has something to say about it.
@@ -168,25 +166,19 @@ func TestMetrics(t *testing.T) {
 }
 
 // docs/metrics.md has a row for each metric, in the order of the table.
-func TestMetricsAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var rows []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `pollux_.*$").FindAll(page, -1) {
-		rows = append(rows, string(bytes.TrimSpace(m)))
-	}
-	var want []string
+func TestGeneratedMetrics(t *testing.T) {
+	firstOf := map[string]string{"pollux_member_info": "member", "pollux_guest_epochs_total": "replication"}
+	block, rows := "cluster", map[string]string{}
 	for _, m := range metricTable {
+		block = cmp.Or(firstOf[m.name], block)
 		labels := strings.Join(m.labels, "`, `")
 		if labels != "" {
-			labels = "`" + labels + "`"
+			labels = "`" + labels + "` "
 		}
-		want = append(want, strings.ReplaceAll(fmt.Sprintf("| `%s` | %s | %s | %s |", m.name, strings.ToLower(m.kind.String()), labels, strings.TrimSuffix(m.help, ".")), "|  |", "| |"))
+		rows[block] += fmt.Sprintf("| `%s` | %s | %s| %s |\n", m.name, strings.ToLower(m.kind.String()), labels, strings.TrimSuffix(m.help, "."))
 	}
-	if !slices.Equal(rows, want) {
-		t.Errorf("the rows should be:\n%s", strings.Join(want, "\n"))
+	for block, text := range rows {
+		blocks.Check(t, "../../../docs/metrics.md", block, "| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n"+text, *update)
 	}
 }
 
