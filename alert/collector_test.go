@@ -21,7 +21,7 @@ func TestWhichCollectorsThereMayBe(t *testing.T) {
 		{Settings{Format: ATNA}, "https://audit.example", "events are sent to a server"},
 		{Settings{Format: FHIR}, "", "a URL must begin"},
 		{Settings{}, "", "is not a server"},
-		{Settings{Server: "log.example", Format: Slack}, "", "unknown format"},
+		{Settings{Server: "log.example", Format: Slack}, "", "unknown collector format"},
 		{Settings{Server: "log.example", Guests: []string{"ehr"}}, "", "gets all events"},
 	} {
 		r := Receiver{c.s, Secrets{URL: c.url}}

@@ -95,7 +95,7 @@ func TestOnlySomeSegmentsAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	var b *Broken
-	if _, err := Verify(path); !errors.As(err, &b) || !strings.Contains(b.Reason, "taken away") {
+	if _, err := Verify(path); !errors.As(err, &b) || !strings.Contains(b.Reason, "a segment was removed") {
 		t.Errorf("with a segment less: %v", err)
 	}
 }

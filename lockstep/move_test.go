@@ -290,7 +290,7 @@ func TestAStandstillSaysNothingOfTheLink(t *testing.T) {
 				b.until("the stream has ended", func() bool { return strings.Contains(b.status().Detail, "no stream") || b.status().Mode != "protected" })
 				time.Sleep(time.Second)
 				s := b.status()
-				if l := s.Links[0]; l.State == "narrow" || strings.Contains(s.Detail+l.Detail, "vanish") {
+				if l := s.Links[0]; l.State == "narrow" || strings.Contains(s.Detail+l.Detail, "packets are dropped") {
 					t.Errorf("%s; link %+v", s.Detail, l)
 				}
 				b.close()

@@ -42,9 +42,9 @@ pollux completion bash >"$root/usr/share/bash-completion/completions/pollux"
 pollux completion fish >"$root/usr/share/fish/vendor_completions.d/pollux.fish"
 pollux completion zsh >"$stage/_pollux"
 gzip -9n "$root"/usr/share/man/man8/*.8
-cp -r docs/*.md contrib "$doc"
+cp -r docs/*.md docs/images contrib "$doc"
 install -m 644 cluster/seal/archive/verify.py "$doc"
-printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See maintenance.md for upgrades." \
+printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See upgrade.md for upgrades." \
 	"$MAINTAINER" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$stage/changelog.Debian.gz"
 
 # The modules that are in the program: their licences, and the list that scanners for vulnerabilities read (CycloneDX).

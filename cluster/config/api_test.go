@@ -14,12 +14,12 @@ func TestWhereBrowsersFindTheAPI(t *testing.T) {
 		address + "api_name = \"pollux-a.example.org\"\n" + files: "pollux-a.example.org:7702",
 		address + "api_name = \"a\"\n":                            "a:7702", // whoever trusts the cluster's CA finds the member by that
 		address + files:                                           "10.77.1.1:7702",
-		files:                                                     "!api_address, which is missing",
+		files:                                                     "!require api_address",
 		address + "api_name = \"a\"\n" + files:                    "!is the member name",
-		address + "api_name = \"https://a.example.org\"\n":        "!the name alone",
-		address + "api_name = \"a.example.org:7702\"\n":           "!the name alone",
-		address + "api_name = \"10.77.1.1\"\n":                    "!the name alone",
-		address + "api_key_file = \"/etc/pollux/key.pem\"\n":      "!belong together",
+		address + "api_name = \"https://a.example.org\"\n":        "!only the DNS name",
+		address + "api_name = \"a.example.org:7702\"\n":           "!only the DNS name",
+		address + "api_name = \"10.77.1.1\"\n":                    "!only the DNS name",
+		address + "api_key_file = \"/etc/pollux/key.pem\"\n":      "!must be set together",
 		address + strings.ReplaceAll(files, "/etc/pollux/", ""):   "!api_key_file = \"key.pem\": specify an absolute path",
 	} {
 		c, err := Parse([]byte(text + good))

@@ -77,7 +77,7 @@ func TestWhatAMemberIsTold(t *testing.T) {
 		{"its certificate is revoked", &wire.RPCError{Code: wire.CodeRevoked, Serial: a.Serial()}, true},
 		{"a certificate that it had before is revoked", &wire.RPCError{Code: wire.CodeRevoked, Serial: "1"}, false},
 	} {
-		if got := Told(a, "b@1.1.1.1:1", c.err); (got != nil) != c.out || got != nil && (!errors.Is(got, ErrOutcast) || !strings.Contains(got.Error(), "b says")) {
+		if got := Told(a, "b@1.1.1.1:1", c.err); (got != nil) != c.out || got != nil && (!errors.Is(got, ErrOutcast) || !strings.Contains(got.Error(), "b reports")) {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}
@@ -149,7 +149,7 @@ func TestRevokedWhileCutOff(t *testing.T) {
 		t.Helper()
 		select {
 		case err := <-b.outcast:
-			if !errors.Is(err, ErrOutcast) || !strings.Contains(err.Error(), "a says that b was removed or revoked") {
+			if !errors.Is(err, ErrOutcast) || !strings.Contains(err.Error(), "a reports that b was removed or revoked") {
 				t.Errorf("b hears: %v", err)
 			}
 		case <-time.After(limit):

@@ -15,7 +15,7 @@ func TestRoomTroubles(t *testing.T) {
 	}{
 		{"well", func(*FileSystem) {}, ""},
 		{"full in a year", func(f *FileSystem) { f.DaysLeft = days(365) }, ""},
-		{"full in days", func(f *FileSystem) { f.DaysLeft = days(9.2) }, "/srv (guest ehr, guest lab) is full in 9 days"},
+		{"full in days", func(f *FileSystem) { f.DaysLeft = days(9.2) }, "/srv (guest ehr, guest lab) will be full in 9 days"},
 		{"full in hours", func(f *FileSystem) { f.DaysLeft = days(0.5) }, "in 12 hours"},
 		{"full", func(f *FileSystem) { f.FreeBytes, f.DaysLeft = 3<<20, days(0) }, "only 3 MiB are left in /srv"},
 		{"small", func(f *FileSystem) {

@@ -49,7 +49,7 @@ type answer string
 const (
 	no     answer = ""
 	yes    answer = "yes"
-	better answer = "if it is better off" // than on its own host: package diagnosis says so
+	better answer = "if that host is healthier" // than on its own host: package diagnosis says so
 )
 
 // table has the rule. Three reasons decide a cell. A good copy is used before a guest is left off, as it would be if the other host lost its power.

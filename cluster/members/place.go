@@ -52,7 +52,7 @@ func (m *Members) free(ctx context.Context, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, PlaceWait)
 	defer cancel()
-	how := "answers"
+	how := "is responding"
 	for {
 		all := m.p.Others()
 		i := slices.IndexFunc(all, func(s pki.Seed) bool { return s.Name == name })

@@ -114,7 +114,7 @@ func TestWhatNeedsAStop(t *testing.T) {
 		w.must(toProtected...)
 		h.AddCards, h.CPUs = oneCard.AddCards, 2
 		a := w.set(h)
-		if why := a.NeedStop(); len(why) != 1 || !strings.HasPrefix(why[0], want) || len(a.Steps()) != 1 || fmt.Sprint(a.Plugs(size)) != "[a new network card 0 on lan]" {
+		if why := a.NeedStop(); len(why) != 1 || !strings.HasPrefix(why[0], want) || len(a.Steps()) != 1 || fmt.Sprint(a.Plugs(size)) != "[a new NIC 0 on lan]" {
 			t.Errorf("%q, with the steps %q", why, a.Plugs(size))
 		}
 	}

@@ -124,7 +124,7 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 		}
 	}
 	add(w.MemoryBytes != 0, "memory %s instead of %s", size(w.MemoryBytes), size(a.Spec.MemoryBytes))
-	add(w.CPUs != 0, "processors %d instead of %d", w.CPUs, a.Spec.CPUs)
+	add(w.CPUs != 0, "vCPUs %d instead of %d", w.CPUs, a.Spec.CPUs)
 	for n, bus := range w.DiskBuses {
 		add(bus != "", "disk %d on the bus %s", n, bus)
 	}
@@ -135,10 +135,10 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 		add(true, "a new disk %d of %s", len(a.Spec.Disks)-len(w.RemoveDisks)+i, size(d.SizeBytes))
 	}
 	for _, n := range w.RemoveCards {
-		add(true, "network card %d is removed", n)
+		add(true, "NIC %d is removed", n)
 	}
 	for i, n := range w.AddCards {
-		add(true, "a new network card %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Bridge)
+		add(true, "a new NIC %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Bridge)
 	}
 	add(w.Screen != nil && *w.Screen, "a screen")
 	add(w.Screen != nil && !*w.Screen, "no screen")

@@ -23,10 +23,10 @@ func TestWhatWaits(t *testing.T) {
 		want string
 	}{
 		{Hardware{MemoryBytes: 128 << 20, CPUs: 1}, "memory 128M instead of 64M"},
-		{Hardware{CPUs: 2, AddDisks: disk}, "memory 128M instead of 64M; processors 2 instead of 1; a new disk 1 of 8M"},
-		{Hardware{MemoryBytes: 64 << 20, RemoveDisks: []int{1}}, "processors 2 instead of 1"},
-		{Hardware{TakeBack: true, AddCards: card}, "a new network card 0 on lan"},
-		{Hardware{RemoveDisks: []int{0}, AddDisks: disk}, "disk 0 is removed; a new disk 0 of 8M; a new network card 0 on lan"},
+		{Hardware{CPUs: 2, AddDisks: disk}, "memory 128M instead of 64M; vCPUs 2 instead of 1; a new disk 1 of 8M"},
+		{Hardware{MemoryBytes: 64 << 20, RemoveDisks: []int{1}}, "vCPUs 2 instead of 1"},
+		{Hardware{TakeBack: true, AddCards: card}, "a new NIC 0 on lan"},
+		{Hardware{RemoveDisks: []int{0}, AddDisks: disk}, "disk 0 is removed; a new disk 0 of 8M; a new NIC 0 on lan"},
 		{Hardware{TakeBack: true}, ""},
 		{Hardware{DiskBuses: []Bus{BusNVMe}}, "disk 0 on the bus nvme"},
 		{Hardware{DiskBuses: []Bus{BusVirtio}}, ""},

@@ -117,7 +117,7 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 		defer cancel()
 		return awaitPlanned(ctx, c, name, before)
 	}
-	cmd := p.backupOrderCommand("run NAME", "Run a guest's backup plan immediately", run, func(name string, b *console.Backups) string {
+	cmd := p.backupOrderCommand("run NAME", "Run a guest's backup plan now", run, func(name string, b *console.Backups) string {
 		if b.Last == nil {
 			return fmt.Sprintf("guest %s: backed up by its plan", name)
 		}

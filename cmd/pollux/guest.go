@@ -124,7 +124,7 @@ func (p *program) guestStartCommand() *cobra.Command {
 	var o order
 	var r console.StartRequest
 	var yes bool
-	cmd := p.mutation("start", "Start a guest (power on and boot)", `Powers on and boots a stopped guest, or resumes a suspended one. If the guest cannot start, the command reports why and
+	cmd := p.mutation("start", "Start a guest (power on, boot and run)", `Powers on and boots a stopped guest, or resumes a suspended one. If the guest cannot start, the command reports why and
 exits with code 6 after a few seconds, or after --wait. The request stays in effect, and the guest starts once the cause
 is fixed.
 

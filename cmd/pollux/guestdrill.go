@@ -73,7 +73,7 @@ The exit code is 0 if the drill passed, 12 if it failed, and 13 if it was aborte
 	f.StringVar(&o.given.Address, "address", "", "the guest's IPv4 address and prefix length, e.g. 10.0.0.5/24")
 	f.StringArrayVar(&o.given.Probes, "probe", nil, "probe that must succeed; repeatable")
 	f.IntVar(&o.given.Card, "card", 0, "number of the NIC that has the address")
-	f.StringVar(&o.given.From, "from", "", "source address of the probes (default: the network's first address)")
+	f.StringVar(&o.given.From, "from", "", "source address of the probes (default: the network's first address that is not the guest's)")
 	f.DurationVar(&o.timeout, "timeout", drill.DefaultTimeout, "time limit for the drill")
 	f.StringVar(&o.room, "room", "", "buffer for writes by the guest and the fork during the drill (default: a quarter of guest memory, at least 256M)")
 	f.DurationVar(&o.compare, "compare", 0, "how long to compare a fork's responses with the guest's, e.g. 30s (0: skip)")

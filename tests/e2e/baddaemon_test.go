@@ -171,7 +171,7 @@ func TestConfigurationsThatCantBeUsed(t *testing.T) {
 		"unknown table":       {goodConfig + "[fancy]\nx = 1\n", []string{"fancy"}},
 		"number for a text":   {strings.Replace(goodConfig, `"a"`, "7", 1), []string{"line 1", `"name"`}},
 		"text for a table":    {goodConfig + "timeouts = \"long\"\n", []string{"line 7", "timeouts"}},
-		"not a duration":      {goodConfig + "[timeouts]\nsilence = \"long\"\n", []string{"line 8", "silence", "300ms"}},
+		"no duration":         {goodConfig + "[timeouts]\nsilence = \"long\"\n", []string{"line 8", "silence", "300ms"}},
 		"no TOML":             {"name: a\n", []string{"line 1"}},
 		"binary":              {string(noise(2000)), []string{"line 1"}},
 		"name twice":          {goodConfig + "name = \"b\"\n", []string{"line 7", "name"}},
@@ -296,7 +296,7 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 
 	// Nobody takes the place of a member that lives. Once it is out it says so, and begins no cluster of its own.
 	there := b.start(t, healthy, pollux, "host", "--config", b.config)
-	run(t, "", pollux, "--socket", a.socket, "token", "b").refused(t, 9, "b is a member and answers", "pollux member remove b")
+	run(t, "", pollux, "--socket", a.socket, "token", "b").refused(t, 9, "b is a member and is responding", "pollux member remove b")
 	run(t, "", pollux, "--socket", a.socket, "member", "revoke", "b", "--yes").done(t)
 	b.await(t, there, func(st *console.ClusterStatus) bool { return st.Apart != "" })
 	if out := run(t, "", pollux, "--socket", b.socket, "status").done(t); !strings.Contains(out, "b IS NOT PARTICIPATING") || !strings.Contains(out, "pollux token b --role host") {

@@ -107,7 +107,7 @@ func TestGuestsThatDontFit(t *testing.T) {
 	run(t, "", append(vm, "--cpus", "9999")...).refused(t, 1, "9999 vCPUs", "64")
 	run(t, "", append(vm, "--cmdline", strings.Repeat("x", 5000))...).refused(t, 1, "command line", "shorten it")
 	initrd := file(t, "initrd", bytes.Repeat([]byte{1}, 4<<20))
-	run(t, "", append(vm, "--memory", "3M", "--initrd", initrd)...).refused(t, 1, "initrd", "do not fit")
+	run(t, "", append(vm, "--memory", "3M", "--initrd", initrd)...).refused(t, 1, "initrd", "does not fit")
 }
 
 // Hosts on which no guest can run say why, and what to do.
@@ -122,9 +122,9 @@ func TestNoKVM(t *testing.T) {
 		where []string
 		say   []string
 	}{
-		"permission denied": {asNobody, []string{"/dev/kvm", "permission denied", "group kvm"}},
-		"no device":         {noDevices, []string{"/dev/kvm", "no such file", "firmware", "kvm_intel"}},
-		"another thing":     {notKVM, []string{"/dev/kvm", "is not a KVM device"}},
+		"no permission": {asNobody, []string{"/dev/kvm", "permission denied", "group kvm"}},
+		"no device":     {noDevices, []string{"/dev/kvm", "no such file", "firmware", "kvm_intel"}},
+		"another thing": {notKVM, []string{"/dev/kvm", "is not a KVM device"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, "", append(tc.where, pollux, "vm", "run", "--kernel", "builtin:ledger")...).refused(t, 1, tc.say...)

@@ -224,7 +224,7 @@ func (d *drilling) ownMoment() {
 
 // planned gives the guest a plan like its last drill, and takes it away again. All members tell of both.
 func (d *drilling) planned() {
-	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); The next review is due"}, {"off", "passed with epoch"}} {
+	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); the next one is due"}, {"off", "passed with epoch"}} {
 		if _, err := d.replica.Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--schedule", c.schedule, "--zone", "UTC"); err != nil {
 			d.t.Fatal(err)
 		}

@@ -51,10 +51,10 @@ func TestFifteenQuestions(t *testing.T) {
 	v.ask(2, "From where?", "events --order "+id[1],
 		`w +operator-order +ada ordered to move ehr .*, from `+ip+`\n`, `[ab] +operator-order +ada ordered to move ehr.*, from `+ip+`, through w`, `w +order-outcome +ada moved ehr .*, from `+ip)
 	v.ask(3, "Who tried and failed?", "events --about refused",
-		`a stranger was denied access by w, from `+ip+`.*a wrong token`, `vic tried to stop ehr, from `+ip+`, and was refused: the role of vic is viewer`,
+		`an unauthenticated client was denied access by w, from `+ip+`.*a wrong token`, `vic tried to stop ehr, from `+ip+`, and was refused: permission denied: the role of vic is viewer`,
 		`tried to delete ehr.*, on the local socket of a.*, and was refused`)
 	v.ask(4, "Was it ever unprotected, how long, and why?", "report", `1 of 1 guest ran unprotected`, `Why:\nehr +\w+ +\w`)
-	v.ask(5, "Was the last failover clean?", "evidence ehr", `Takeover of guest ehr from \w to \w, .*: nothing lost`, `The witness w recorded that Raft log entry \d+`)
+	v.ask(5, "Was the last failover clean?", "evidence ehr", `Failover of guest ehr from \w to \w, .*: nothing lost`, `The witness w recorded that Raft log entry \d+`)
 	v.ask(6, "How do you know that nothing was lost?", "evidence ehr", `Survivor +\w had last acknowledged epoch \d+.*(\n .*)*`, `Data lost \(RPO\) +None, by .*(\n .*)*`)
 	v.ask(7, "How long did users wait?", "evidence ehr", `Gap \(RTO\) +[\d.]+ m?s from .*(\n .*)*`, `Clients +.*(\n .*)*`)
 	v.ask(8, "Who could have changed this log?", "events seals", `a\.\w+\.events\.1 +written .*B +[1-9]\d* +[bw]`, `b\.\w+\.events\.1 +written .*B +[1-9]\d* +[aw]`, `w\.\w+\.events\.1 +written .*B +[1-9]\d* +[ab]`)
@@ -70,7 +70,7 @@ func TestFifteenQuestions(t *testing.T) {
 	const words = "HHS visit 4711"
 	archive := filepath.Join(v.Lab.Dir, "visit-4711")
 	export := []string{"events", "export", archive, "--for", words}
-	v.note(9, "Show me that it is complete.", export, v.must(v.as("eve", export...)), `Made for "`+words+`".* confirmed by \w, \w, \w`, `a\.\w+\.events\.1 `, `b\.\w+\.events\.1 `)
+	v.note(9, "Show me that it is complete.", export, v.must(v.as("eve", export...)), `Created for "`+words+`".* confirmed by \w, \w, \w`, `a\.\w+\.events\.1 `, `b\.\w+\.events\.1 `)
 	verify := []string{"events", "verify", archive, "--keys", v.file("keys.txt"), "--for", words}
 	// This process has no daemon, and no way to one.
 	v.note(12, "Can I check it at my office?", verify, run(t, "", append([]string{testbed.Program}, verify...)...).done(t), `PROVEN with your keys`)
@@ -186,7 +186,7 @@ func (v *visit) reviews() {
 	v.matches(v.must(v.root("events", "verify", month)), `is a filtered export \(of guest ehr, since `)
 	all := v.file("all.jsonl")
 	v.must(v.root("events", "-o", "json", "--to", all))
-	v.matches(v.must(v.root("events", "verify", all)), `is whole: .* the log of a .* the log of b .* the log of w `)
+	v.matches(v.must(v.root("events", "verify", all)), `is intact: .* the log of a .* the log of b .* the log of w `)
 
 	shown := v.until(func() (string, error) { return v.as("eve", "events", "--since-last-review") },
 		`(?s)^Exceptions:\n.*vic tried to stop ehr.* took ehr over.*\nOther events:\n.*ada moved ehr`, "`pollux events reviewed a:\\d+,b:\\d+,w:\\d+`")

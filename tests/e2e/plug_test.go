@@ -46,7 +46,7 @@ func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := w.Command(t.Context(), "", "guest", "show", g.Name); err != nil || !strings.Contains(out, "pending hot plug: disk 1 is removed, network card 1 is removed\n") {
+	if out, err := w.Command(t.Context(), "", "guest", "show", g.Name); err != nil || !strings.Contains(out, "pending hot plug: disk 1 is removed, NIC 1 is removed\n") {
 		t.Errorf("what waits: %v\n%s", err, out)
 	}
 	if out, err := w.Command(t.Context(), "", "guest", "reset", g.Name, "--yes"); err != nil {

@@ -82,7 +82,7 @@ func (s *sleeper) goesBack(replica string) {
 	s.snapshot(false, "needs a running guest", "create", "x", "--memory")
 	s.must("", "set", "--cpus", "2")
 	s.snapshot(false, "has changed since: number of processors", "revert", n.Name, "--yes")
-	s.snapshot(true, "gets the disks of", "revert", n.Name, "--disks-only", "--dry-run")
+	s.snapshot(true, "the disks of snapshot", "revert", n.Name, "--disks-only", "--dry-run")
 	s.must("", "set", "--cpus", "1")
 
 	// The host loses its power when the cluster has decided, and the disks can't take their place yet.
@@ -92,7 +92,7 @@ func (s *sleeper) goesBack(replica string) {
 	}
 	s.snapshot(true, "the disks and memory", "revert", n.Name, "--yes", "--start", "--no-wait")
 	s.await("the revert was stuck", func(g *console.Guest) bool {
-		return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
+		return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return strings.Contains(j.Step, "retrying to move") })
 	})
 	s.power(replica, false)
 	if err := os.Remove(blocks); err != nil {

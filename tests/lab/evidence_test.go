@@ -79,7 +79,7 @@ func TestEvidenceOfATakeover(t *testing.T) {
 	}
 	page := check(true)
 	for _, want := range []string{
-		"Takeover of guest g from b to a", "b has no record of its released output", "This is not a measurement", "recorded that Raft log entry", "to detect",
+		"Failover of guest g from b to a", "b has no record of its released output", "This is not a measurement", "recorded that Raft log entry", "to detect",
 		"from a to b: nothing lost (measured)", "quarterly test", "by a switchover, which passed", "verified with your keys",
 	} {
 		if !strings.Contains(page, want) {

@@ -61,7 +61,7 @@ func TestFreezeOutlivesNobody(t *testing.T) {
 
 	primary, _ := on()
 	out, err := s.c.Pollux(ctx, primary, "guest", "agent", "g", "freeze", "--limit", "30s")
-	if s.must("file systems are frozen", err); strings.TrimSpace(out) != "1" {
+	if s.must("its file systems are frozen", err); strings.TrimSpace(out) != "1" {
 		t.Fatalf("%s file systems are frozen", out)
 	}
 	saves()

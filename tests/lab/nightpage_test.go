@@ -83,7 +83,7 @@ func (r *reader) takesTheAlarm() {
 	r.reads("What to do")
 	r.sees("alarm")
 	r.does("take the alarm", chromedp.Click(chromedp.CSS("form[action$='/acknowledge'] button")))
-	r.reads("ada takes care of it")
+	r.reads("Acknowledged by ada")
 	r.sees("taken")
 	r.goes("/")
 	r.sees("overview")

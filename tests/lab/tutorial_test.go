@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,8 +46,8 @@ func tutorial(t *testing.T) (steps []step) {
 // daemon where systemd would, and it pastes each token where the reader does.
 func TestTutorial(t *testing.T) {
 	steps := tutorial(t)
-	if len(steps) < 12 {
-		t.Fatalf("the tutorial has %d steps", len(steps))
+	if len(steps) < 12 || !slices.Contains(steps, step{machine: "a"}) {
+		t.Fatalf("the tutorial lacks steps, or its power cut: %v", steps)
 	}
 	l := New(t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b"}, {Name: "w", MemoryMiB: 512}}})
 	ctx, cancel := context.WithTimeout(t.Context(), l.Long(20*time.Minute))
@@ -80,7 +81,7 @@ func TestTutorial(t *testing.T) {
 // tokensIn are those that `pollux setup` has printed, by their machine.
 func tokensIn(out string) map[string]string {
 	tokens := make(map[string]string)
-	for _, m := range regexp.MustCompile(`on the machine ([a-z]),.*\n\n(pollux1\S+)`).FindAllStringSubmatch(out, -1) {
+	for _, m := range regexp.MustCompile(`Next, on ([a-z]),.*\n\n(pollux1\S+)`).FindAllStringSubmatch(out, -1) {
 		tokens[m[1]] = m[2]
 	}
 	return tokens

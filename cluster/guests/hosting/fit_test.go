@@ -71,7 +71,7 @@ func TestWhichOrdersAreRefused(t *testing.T) {
 		{"each lacks something else", []fit{noBridge, {never: []string{"no memory"}}}, "", "a: no bridge\nb: no memory", nil},
 		{"one of two has it", []fit{well, noBridge}, "a", "", []string{"is unprotected until this is fixed: b: no bridge"}},
 		{"two of three have it", []fit{well, well, noBridge}, "a", "", []string{"c: no bridge"}},
-		{"the one that starts it has not", []fit{noBridge, well}, "a", "a would start the guest, but can't: no. List another host first to start the guest there bridge", nil},
+		{"the one that starts it has not", []fit{noBridge, well}, "a", "a would start the guest, but can't: no bridge", nil},
 		{"it is not to start yet", []fit{noBridge, well}, "", "", []string{"is unprotected until this is fixed: a: no bridge"}},
 		{"files come later", []fit{noKernel, noKernel}, "", "", []string{"before the guest runs there: a and b: no kernel"}},
 		{"also where it is to start at once", []fit{noKernel, well}, "a", "", []string{"before the guest runs there: a: no kernel"}},

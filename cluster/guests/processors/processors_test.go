@@ -78,7 +78,7 @@ func TestAGuestForWindows(t *testing.T) {
 	without := New("a", Look(processor(t, bmi1, false), zap.NewNop(), nil), nil)
 	a := pact.Assignment{Guest: "g", Mode: pact.Stopped, Desired: pact.DesiredStopped, Spec: pact.Spec{Hosts: []string{"a"}}}
 	yes, no := true, false
-	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "a does not offer the Hyper-V interface") {
+	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "a does not offer Hyper-V's interface") {
 		t.Errorf("on a host without it: %v", err)
 	}
 	for _, step := range []struct {

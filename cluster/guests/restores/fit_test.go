@@ -40,11 +40,11 @@ func TestDisksFitAGuestThatHasChanged(t *testing.T) {
 		"one more":       {change: func(s *pact.Spec) { s.Disks = append(s.Disks, s.Disks[0]) }, note: "disk 1 is not among them"},
 		"a read-only":    {change: func(s *pact.Spec) { s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: 512, ReadOnly: true}) }},
 		"smaller":        {change: func(s *pact.Spec) { s.Disks[0].SizeBytes = 1 << 20 }, refuse: "make it larger"},
-		"removed":        {change: func(s *pact.Spec) { s.Disks = nil }, refuse: "had a disk0"},
-		"no firmware":    {change: func(s *pact.Spec) { s.Firmware = "" }, refuse: "had a vars"},
+		"removed":        {change: func(s *pact.Spec) { s.Disks = nil }, refuse: "had a writable disk0"},
+		"no firmware":    {change: func(s *pact.Spec) { s.Firmware = "" }, refuse: "had a writable vars"},
 		"a TPM since":    {change: func(s *pact.Spec) { s.Trust.TPM = true }, note: "gets an empty one"},
 		"other sectors":  {change: func(s *pact.Spec) { s.Disks[0].LogicalBlock = 4096 }, refuse: "sectors of 512"},
-		"read-only now ": {change: func(s *pact.Spec) { s.Disks[0].ReadOnly = true }, refuse: "had a disk0"},
+		"read-only now ": {change: func(s *pact.Spec) { s.Disks[0].ReadOnly = true }, refuse: "had a writable disk0"},
 	} {
 		f := found()
 		s := f.Description.Spec.Clone()
@@ -98,7 +98,7 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 		{100 * gib, 15 * gib, 10*gib + 1, "about 10 GiB are needed, 15 GiB are free in /x, and 5 GiB are reserved for guests"},
 		{100 * gib, 4 * gib, 0, "4 GiB are free"},
 		{9000 * gib, 11 * gib, gib, ""},
-		{gib, 127 << 20, 0, "128 MiB are left"},
+		{gib, 127 << 20, 0, "128 MiB are reserved"},
 		{100 << 20, 21 << 20, 1 << 20, ""},
 	} {
 		verdict(t, fmt.Sprint(tc), Room{"/x", tc.free, tc.total}.Takes(tc.need), tc.refuse)
@@ -112,7 +112,7 @@ func TestFormOfAnOrder(t *testing.T) {
 		"a snapshot's name":         func(o *Order) { o.Snapshot = ".." },
 		"is missing":                func(o *Order) { o.Snapshot = "" },
 		"not a normalized absolute": func(o *Order) { o.From.Directory = "backup" },
-		"from 1 on":                 func(o *Order) { o.From.Backup = -1 },
+		"start at 1":                 func(o *Order) { o.From.Backup = -1 },
 		"the note has 201":          func(o *Order) { o.Note += "x" },
 		"up to 3660 days":           func(o *Order) { o.Keep++ },
 		"ID":                        func(o *Order) { o.ID = "a/b" },

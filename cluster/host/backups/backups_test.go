@@ -223,12 +223,12 @@ func TestDamage(t *testing.T) {
 		"nothing": {func(*testing.T, func(int) string) {}, nil, "differ from d.3.qcow2"},
 		"data":    {func(t *testing.T, path func(int) string) { flip(t, path(2), ClusterBytes+5) }, []int{2, 3}, "differ from"},
 		"table":   {func(t *testing.T, path func(int) string) { flip(t, path(3), 2*ClusterBytes+9) }, []int{3}, "without readable checksums"},
-		"header":  {func(t *testing.T, path func(int) string) { flip(t, path(3), 27) }, []int{3}, "whole disk, because d.3.qcow2: it is damaged"},
+		"header":  {func(t *testing.T, path func(int) string) { flip(t, path(3), 27) }, []int{3}, "full backup, because d.3.qcow2: it is damaged"},
 		"cut off": {func(t *testing.T, path func(int) string) {
 			if err := os.Truncate(path(3), 3*ClusterBytes); err != nil {
 				t.Fatal(err)
 			}
-		}, []int{3}, "whole disk, because d.3.qcow2: it is damaged"},
+		}, []int{3}, "full backup, because d.3.qcow2: it is damaged"},
 		"a missing one": {func(t *testing.T, path func(int) string) {
 			if err := os.Remove(path(1)); err != nil {
 				t.Fatal(err)
@@ -242,7 +242,7 @@ func TestDamage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-		}, []int{2, 3}, "whole disk, because"},
+		}, []int{2, 3}, "full backup, because"},
 		"a foreign one": {func(t *testing.T, path func(int) string) {
 			if err := os.WriteFile(path(3), []byte("text"), 0o600); err != nil {
 				t.Fatal(err)

@@ -87,7 +87,7 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 			t.Errorf("%v has no %q", err, want)
 		}
 	}
-	fails("h", 0, "there is no backup")
+	fails("h", 0, "--to` was found")
 	fails("g", 7, "the last one 2")
 	if err := root.Remove("g-vars.2.qcow2"); err != nil {
 		t.Fatal(err)

@@ -164,7 +164,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 			t.Errorf("the tap is not back: %+v", uplinktest.Find(t, h.tap))
 		}
 	}
-	if _, card := h.look(); !strings.Contains(card.Warning, "again and again") || card.Reason != "" {
+	if _, card := h.look(); !strings.Contains(card.Warning, "repeatedly removed") || card.Reason != "" {
 		t.Errorf("that happens all the time: %+v", card)
 	}
 	h.now += takenWithin

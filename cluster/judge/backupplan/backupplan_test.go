@@ -158,7 +158,7 @@ func TestRetention(t *testing.T) {
 
 func TestWhatIsNoPlan(t *testing.T) {
 	for want, spoil := range map[string]func(*Plan){
-		"absolute": func(p *Plan) { p.Directory = "backup" }, "clean": func(p *Plan) { p.Directory = "/a/../b" }, "keeps 1 to": func(p *Plan) { p.Keep = -1 },
+		"absolute": func(p *Plan) { p.Directory = "backup" }, "normalized": func(p *Plan) { p.Directory = "/a/../b" }, "keeps 1 to": func(p *Plan) { p.Keep = -1 },
 		"1 to 128": func(p *Plan) { p.FullEvery = 129 }, "31 days": func(p *Plan) { p.OverdueAfterSeconds = 1 << 62 }, "schedule": func(p *Plan) { p.When = "" },
 		"time zone": func(p *Plan) { p.Zone = "Berlin" },
 	} {

@@ -34,7 +34,7 @@ func TestStories(t *testing.T) {
 			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and the guest failed over to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
-			It runs on host b without protection: the daemon of a does not answer.
+			It runs on host b without protection: the daemon of a is not responding.
 			Action needed: switch it on.`,
 		},
 		"and comes back": {
@@ -47,18 +47,18 @@ func TestStories(t *testing.T) {
 		},
 		"a host gives up": {
 			[]Event{event(100, "a", surrender, "reason", "a disk has failed", "to", "b/01"), event(100, "b", takeover)}, health.Health{State: health.Syncing},
-			`On 2026-12-01 01:40:00 UTC host a could not run guest g any more (a disk has failed), and host b took it over.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			The majority of the cluster's voters decided that, without anybody's order.
-			It runs on host b, and its replica is being filled: nobody can take it over until that is done.
-			Nothing is left to do but to wait.`,
+			`On 2026-12-01 01:40:00 UTC host a could no longer run guest g (a disk has failed), and the guest failed over to host b.
+			The guest paused briefly and kept its memory, disks and open connections.
+			A quorum of the cluster's voters decided this automatically.
+			It runs on host b, and its replica is synchronizing: it can't fail over until that is done.
+			Wait for it to finish.`,
 		},
 		"a host gives up, and its clock is late": {
 			[]Event{event(100, "b", takeover), {At: at(101), Host: "a", Kind: surrender, Term: 100, Detail: map[string]any{"reason": "a disk has failed"}}}, health.Health{State: health.Stopped},
-			`On 2026-12-01 01:40:00 UTC host a could not run guest g any more (a disk has failed), and host b took it over.
-			The guest noticed no more than a short pause: memory, disks and open connections went on.
-			The majority of the cluster's voters decided that, without anybody's order.
-			It is stopped, as it is meant to be.`,
+			`On 2026-12-01 01:40:00 UTC host a could no longer run guest g (a disk has failed), and the guest failed over to host b.
+			The guest paused briefly and kept its memory, disks and open connections.
+			A quorum of the cluster's voters decided this automatically.
+			It is stopped, as requested.`,
 		},
 		"after a power cut": {
 			[]Event{event(100, "b", started)}, protected,
@@ -137,7 +137,7 @@ func TestMarks(t *testing.T) {
 	}) {
 		got = append(got, m.Text)
 	}
-	want := "started on a, protected: b holds its replica, switched over to b, goes on without its replica on a, booted again: the guest asked for it, stopped: power-off, b has taken over"
+	want := "started on a, protected: b holds its replica, switched over to b, continues without its replica on a, rebooted: the guest asked for it, stopped: power-off, failed over to b"
 	if strings.Join(got, ", ") != want {
 		t.Errorf("%s", strings.Join(got, ", "))
 	}

@@ -112,7 +112,7 @@ func TestCards(t *testing.T) {
 			t.Errorf("it is back: %+v", is)
 		}
 	}
-	if is := look(OnBridge, "", false); !strings.Contains(is.Warning, "again and again") {
+	if is := look(OnBridge, "", false); !strings.Contains(is.Warning, "repeatedly removed") {
 		t.Errorf("that happens all the time: %+v", is)
 	}
 	now += takenWithin

@@ -148,7 +148,7 @@ func parseProbe(text string) (p Probe, err error) {
 			return p, errors.New("write it like http://ehr.example.org:8080/health")
 		}
 		if p.URL.User != nil {
-			return p, errors.New("all users can read a probe: one that needs a password has to be a command")
+			return p, errors.New("all users can read a probe: one that needs a password must be a command")
 		}
 		p.Port, err = port(cmp.Or(p.URL.Port(), "80"))
 	case "https":

@@ -82,9 +82,9 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		says    []string
 	}{
 		{"all three speak", func(*scene) {}, Measured, 1, []string{
-			"Takeover of guest ehr from a to b, 2026-03-01 12:00:00 UTC: nothing lost (measured), gap 103.0 ms.", "It had detected: silence on the stream.",
-			"Term 4 ended, and term 5 began. The witness w recorded that Raft log entry 41", "released output up to epoch 68", "held 4 pieces", "None, by measurement",
-			"100.0 ms to detect, 2.0 ms to decide, 0.90 ms to activate, 0.10 ms to announce", "3 frames of the guest", "got 1 frame again", "No failover test",
+			"Failover of guest ehr from a to b, 2026-03-01 12:00:00 UTC: nothing lost (measured), gap 103.0 ms.", "It had detected: silence on the stream.",
+			"Term 4 ended, and term 5 began. The witness w recorded that Raft log entry 41", "released output up to epoch 68", "held 4 output items", "None, by measurement",
+			"100.0 ms to detect, 2.0 ms to decide, 0.90 ms to activate, 0.10 ms to announce", "3 frames of the guest", "received 1 frame again", "No failover test",
 		}},
 		{"the last epoch's output had left", func(c *scene) { c.l.Acked, c.l.Released = 70, 70 }, Measured, 1, nil},
 		{"output had left that the survivor's run had sent too", func(c *scene) { c.l.Agreed, c.s.Ran = 71, true }, Measured, 1, []string{"in lockstep, up to epoch 71"}},
@@ -115,7 +115,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		{"a test that failed, and a real switchover after it", func(c *scene) {
 			switchover(c)
 			c.more = []audit.Event{order(-time.Minute, "Q1"), order(-time.Second, "")}
-		}, Measured, 2, []string{"ada ordered it.", "no record of completion", "did not pass. No test has passed yet."}},
+		}, Measured, 2, []string{"ada requested it.", "no record of completion", "did not pass. No test has passed yet."}},
 		{"a host gives the guest away", func(c *scene) {
 			switchover(c)
 			c.more = []audit.Event{line("a", audit.Fault, 4, 0, m{"to": "b", "reason": "its cable is dead"})}

@@ -19,6 +19,9 @@ func (e Entry) What() string {
 	if e.Kind == Switchover && e.Test {
 		return "switchover (test)"
 	}
+	if e.Kind == Takeover {
+		return "failover"
+	}
 	return string(e.Kind)
 }
 
@@ -78,7 +81,7 @@ func (m *move) entry(guest string, read []string) Entry {
 	if e.Test {
 		e.Outcome += fmt.Sprintf("; “%s”", m.Drill)
 	}
-	e.Summary = fmt.Sprintf("%s of guest %s %s, %s: %s.", map[Kind]string{Takeover: "Takeover", Switchover: "Switchover"}[m.kind], guest, way, When(m.at), result)
+	e.Summary = fmt.Sprintf("%s of guest %s %s, %s: %s.", map[Kind]string{Takeover: "Failover", Switchover: "Switchover"}[m.kind], guest, way, When(m.at), result)
 	add := func(about, text string) {
 		if text != "" {
 			e.Facts = append(e.Facts, Fact{about, text})

@@ -456,7 +456,7 @@ func (f *Facts) order() string {
 	if len(off) == 0 {
 		return ""
 	}
-	back := fmt.Sprintf("bring %s and its daemon back: the guest then continues automatically", strings.Join(off, " and "))
+	back := fmt.Sprintf("bring %s back, daemon included: the guest then continues automatically", strings.Join(off, " and "))
 	if len(here) == 0 {
 		return back
 	}

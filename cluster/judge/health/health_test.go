@@ -132,7 +132,7 @@ func TestJudge(t *testing.T) {
 		{"the replica's host", facts(silence("a"), says("b"), gone(onB)), Down, "nobody-runs-it a,nobody-runs-it b",
 			"`pollux guest start ehr --host b --host-off a --accept-loss REASON` starts it from the disk of b, and what the guest wrote in the last moments"},
 		{"the primary's host", facts(silence("b"), says("a"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b",
-			"`pollux guest start ehr --host a --host-off b --accept-loss REASON` starts it from the disk of a, and nothing is lost"},
+			"`pollux guest start ehr --host a --host-off b --accept-loss REASON` starts it from the disk of a, and no flushed write is lost"},
 		{"the replica's host alone", facts(silence("a", "w"), says("b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "bring the missing voters back"},
 		{"the witness alone", facts(silence("a", "b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "unknown to this member"},
 		{"both hosts", facts(says("a"), says("b")), Starting, "", "is not protected (starting)"},

@@ -124,7 +124,7 @@ func TestWhy(t *testing.T) {
 func TestTold(t *testing.T) {
 	p := knowing(onA, "solo", link.Fact{Kind: link.FactNotice, Text: "a dump is being written"}, link.Fact{Kind: link.FactStream, Host: "b"}, link.Fact{Kind: link.FactFault, Text: "disk"})
 	p.Status.NoRoom = "disk 0 waits for room"
-	if got, want := Told(p.Status), "disk 0 waits for room; a can't run the guest any more: disk"+sinceNine+"; a dump is being written"+sinceNine; got != want {
+	if got, want := Told(p.Status), "disk 0 waits for room; a can no longer run the guest: disk"+sinceNine+"; a dump is being written"+sinceNine; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -19,10 +19,10 @@ func TestJudge(t *testing.T) {
 		step, problem string
 		alone         bool
 	}{
-		"it runs there":     {change: pacttest.Protected, host: "a", step: "goes to b, and is unprotected while a is off", alone: true},
+		"it runs there":     {change: pacttest.Protected, host: "a", step: "moves to b, and is unprotected while a is off", alone: true},
 		"its copy is there": {change: pacttest.Protected, host: "b", step: "stays on a, and is unprotected while b is off", alone: true},
 		"there is a third host": {
-			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "a", step: "goes to b, and gets a replica on c",
+			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "a", step: "moves to b, and gets a replica on c",
 		},
 		"the third host is full": {
 			change: func(a *pact.Assignment) { pacttest.Protected(a); a.Spec.Hosts = []string{"a", "b", "c"} }, host: "b", bars: map[string]string{"c": "no room"},

@@ -197,7 +197,7 @@ func TestGuestThatIsFilled(t *testing.T) {
 	g.Health.Against = []health.Reason{{Code: health.NoMajority}, {Code: health.NetworkLost, Host: "b"}}
 	g.Filling = &Filling{Done: 25 << 30, Total: 100 << 30, For: time.Minute}
 	o := Judge(Facts{Members: pair(), Guests: []GuestFacts{g}}).Guests[0]
-	if o.Ready || o.Percent == nil || *o.Percent != 25 || o.SecondsLeft == nil || *o.SecondsLeft != 180 || len(o.Reasons) != 3 || !strings.Contains(o.Reasons[0].Text, "25 % are there, 3m0s are left") {
+	if o.Ready || o.Percent == nil || *o.Percent != 25 || o.SecondsLeft == nil || *o.SecondsLeft != 180 || len(o.Reasons) != 3 || !strings.Contains(o.Reasons[0].Text, "25 % done, 3m0s remaining") {
 		t.Errorf("%+v", o)
 	}
 	for _, f := range []Filling{{Total: 1}, {Done: 5, Total: 10, For: time.Millisecond}, {Done: 10, Total: 5, For: time.Hour}, {}} {

@@ -22,7 +22,7 @@ func TestBackups(t *testing.T) {
 		{backupplan.Status{Failure: &backupplan.Failure{InRow: 1}}, pact.Solo, "", ""},
 		{backupplan.Status{Failure: &backupplan.Failure{InRow: 2, Host: "a", Error: "no\nroom"}}, pact.Solo, alarms.BackupFailed, `2 times in a row, last on a: no\nroom`},
 		{backupplan.Status{Overdue: true, Last: last}, pact.Solo, alarms.BackupOverdue, "2026-12-23 01:12 UTC: `pollux backup plan run g`"},
-		{backupplan.Status{Overdue: true}, pact.Stopped, alarms.BackupOverdue, "no good one: `pollux backup plan run g` starts one"},
+		{backupplan.Status{Overdue: true}, pact.Stopped, alarms.BackupOverdue, "no successful backup: `pollux backup plan run g` starts one"},
 		{backupplan.Status{Overdue: true, Running: &backupplan.Running{Host: "b"}}, pact.Solo, alarms.BackupOverdue, "in progress on b"},
 		{backupplan.Status{Overdue: true, Failure: &backupplan.Failure{InRow: 5}}, pact.Solo, alarms.BackupFailed + " " + alarms.BackupOverdue, ""},
 		{backupplan.Status{Undeleted: "read-only"}, pact.Solo, alarms.BackupUndeleted, "read-only"},

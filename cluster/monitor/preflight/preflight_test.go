@@ -23,8 +23,8 @@ func TestGaugeRefuses(t *testing.T) {
 	}{
 		"by a witness":      {pki.RoleWitness, "b", 0, "a witness has no replication links"},
 		"to itself":         {pki.RoleHost, "a", 0, "a is this host"},
-		"a link below 0":    {pki.RoleHost, "b", -1, "link -1: a has 1"},
-		"one link too many": {pki.RoleHost, "b", 1, "link 1: a has 1"},
+		"a link below 0":    {pki.RoleHost, "b", -1, "link -1 not found: a has 1"},
+		"one link too many": {pki.RoleHost, "b", 1, "link 1 not found: a has 1"},
 	} {
 		_, err := New(Parts{Config: cfg, Role: c.role}).Gauge(t.Context(), c.host, c.link)
 		if !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), c.says) {

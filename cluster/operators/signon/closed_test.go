@@ -51,7 +51,7 @@ func TestGroupsOfAProvider(t *testing.T) {
 		"many others":                 {map[string]any{"groups": []any{"1", "2", "3", "4", "5", strings.Repeat("x", 500)}}, "", `"5" and 1 more`, ErrNoRole},
 		"more than Entra ID tells":    {map[string]any{"_claim_names": map[string]any{"groups": "src1"}}, "", "assigned to the application", ErrManyGroups},
 		"the same, in another flow":   {map[string]any{"hasgroups": "true"}, "", "login.oidc.roles_claim", ErrManyGroups},
-		"another claim was left out":  {map[string]any{"_claim_names": map[string]any{"photo": "src1"}}, "", "sends none", ErrNoRole},
+		"another claim was left out":  {map[string]any{"_claim_names": map[string]any{"photo": "src1"}}, "", "names none", ErrNoRole},
 		"left out, and one was named": {map[string]any{"_claim_names": map[string]any{"groups": "src1"}, "groups": []any{"it-admins"}}, access.Administrator, "", nil},
 	} {
 		c.claims["preferred_username"] = "Jane"

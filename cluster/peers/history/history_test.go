@@ -186,7 +186,7 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 		t.Errorf("a log that breaks off: %s, %+v", got, b)
 	}
 	c.away["b"] = true
-	if end := c.is(Query{}, "a1 w1 w2"); end.Logs[1].Missing != "it does not answer" {
+	if end := c.is(Query{}, "a1 w1 w2"); end.Logs[1].Missing != "it is not responding" {
 		t.Errorf("%+v", end)
 	}
 	if _, err := c.Open(t.Context(), Query{Member: "b"}); err == nil {

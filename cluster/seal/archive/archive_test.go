@@ -202,27 +202,27 @@ func TestBothVerifiers(t *testing.T) {
 			forged(s, x, y)
 			s.more = []*diary{(&diary{by: x}).names(y).confirms(s.id, words).sign(y), (&diary{by: y}).names(x).confirms(s.id, words).sign(x)}
 		}},
-		"the archive of last week": {1, "has confirmed it for other words", func(s *scene) {
+		"the archive of last week": {1, "has confirmed it for another purpose", func(s *scene) {
 			s.id = "OLD"
 			s.a.back().confirms(s.id, "last week").sign(b)
 			s.b.back().confirms(s.id, "last week").sign(a)
 		}},
 		"a log is left out":          {1, "no event log that is signed with your key of pollux/c1/w", func(s *scene) { s.w = nil }},
 		"a log under another key":    {1, "no event log that is signed with your key of pollux/c1/b", func(s *scene) { s.b = (&diary{by: newB}).confirms(s.id, words).sign(a) }},
-		"a stranger has packed it":   {1, "with a key that is none of yours", func(s *scene) { s.packer = x }},
+		"a stranger has packed it":   {1, "with a key that is not one of yours", func(s *scene) { s.packer = x }},
 		"a head that has left":       {0, "", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "mallory").head().Point} }},
 		"two members were in league": {1, "a head of yours has 2 records", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "eve").head().Point} }},
-		"records that nobody has had": {0, "nobody else has cosigned the last 2 records of a.", func(s *scene) {
+		"records that nobody has had": {0, "no other member has cosigned the last 2 records of a.", func(s *scene) {
 			s.a.order("late").names(x).sign(x)
 			s.more = []*diary{(&diary{by: x}).order("x").sign()}
 		}},
-		"a key that one has named": {0, "is not proven: its key is none of yours", func(s *scene) { s.a.names(x).names(x).sign(b); s.more = []*diary{(&diary{by: x}).order("x").sign(a)} }},
+		"a key that one has named": {0, "is not proven: its key is not one of yours", func(s *scene) { s.a.names(x).names(x).sign(b); s.more = []*diary{(&diary{by: x}).order("x").sign(a)} }},
 		"a machine was replaced": {0, "", func(s *scene) {
 			s.a.names(newB).sign(newB)
 			s.w.names(newB).sign(newB)
 			s.more = []*diary{(&diary{by: newB}).order("x").sign(a)}
 		}},
-		"a log was begun anew": {0, "a has begun its events anew", func(s *scene) { s.more = []*diary{(&diary{by: a, number: 2}).order("jane").sign(b)} }},
+		"a log was begun anew": {0, "a has restarted its events log", func(s *scene) { s.more = []*diary{(&diary{by: a, number: 2}).order("jane").sign(b)} }},
 		"a line was changed before it was sealed": {0, "line 5 of a.", func(s *scene) {
 			s.a.order("mallory").records[4] = bytes.Replace(s.a.records[4], []byte("mallory"), []byte("malfoys"), 1)
 			s.a.sign(b)

@@ -228,7 +228,7 @@ func (v *verifier) trust(given []seal.Key) error {
 		}
 	}
 	if v.r.By = v.packer.Member(); !v.trusted[v.packer] {
-		return fmt.Errorf("it was packed by %s with a key that is none of yours, and that no two members have named", v.r.By)
+		return fmt.Errorf("it was packed by %s with a key that is not one of yours, and that no two members have named", v.r.By)
 	}
 	return nil
 }
@@ -245,7 +245,7 @@ func (v *verifier) confirmations(t Trust) error {
 				continue
 			}
 			if len(v.r.Confirmed) > 0 && e.Detail.For != v.r.For || t.For != "" && e.Detail.For != t.For {
-				return fmt.Errorf("%s has confirmed it for other words: %q", l.name.Member, e.Detail.For)
+				return fmt.Errorf("%s has confirmed it for another purpose: %q", l.name.Member, e.Detail.For)
 			}
 			if v.r.For = e.Detail.For; v.r.At.IsZero() || e.Time.Before(v.r.At) {
 				v.r.At = e.Time
@@ -291,7 +291,7 @@ func (v *verifier) describe() {
 	for _, l := range v.order {
 		dir := l.name.Dir()
 		if !v.trusted[l.key] {
-			v.note("%s is not proven: its key is none of yours, and no two members have named it", dir)
+			v.note("%s is not proven: its key is not one of yours, and no two members have named it", dir)
 			continue
 		}
 		r := LogReport{Log: dir, Member: l.name.Member, Kind: string(l.name.Kind), Records: l.end.Size, Cosigners: []string{}}
@@ -315,16 +315,16 @@ func (v *verifier) describe() {
 		r.Cosigners = slices.Compact(r.Cosigners)
 		v.r.Logs = append(v.r.Logs, r)
 		if l.name.Number > 1 {
-			v.note("%s has begun its %s anew, as %s: its files were no longer what it had signed", r.Member, r.Kind, dir)
+			v.note("%s has restarted its %s log, as %s: its files were no longer what it had signed", r.Member, r.Kind, dir)
 		}
 		if r.Cosigned < r.Records {
-			v.note("nobody else has cosigned the last %d records of %s", r.Records-r.Cosigned, dir)
+			v.note("no other member has cosigned the last %d records of %s", r.Records-r.Cosigned, dir)
 		}
 		if l.chain.flaw > 0 {
 			v.note("line %d of %s was changed, or does not continue the one before, and was sealed like that", l.chain.flaw, dir)
 		}
 		if l.name.Kind == seal.Events && l.name.Number == 1 && !slices.Contains(v.r.Confirmed, r.Member) {
-			v.note("%s has not confirmed this archive: it was away, or has left. Its newest records may be missing", r.Member)
+			v.note("%s has not confirmed this archive: it was unreachable, or was removed. Its newest records may be missing", r.Member)
 		}
 		for _, e := range l.seals {
 			if what := e.Detail.What; what == seal.Rewritten || what == seal.Withheld || what == seal.Accepted {

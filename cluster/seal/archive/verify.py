@@ -145,12 +145,12 @@ def verify(archive, given=None, words=None, heads=()):
     while before < (before := len(trusted)):  # one member alone could invent its own cosigners
         named = {(e.get("key"), log.key[0]) for log in logs if log.key in trusted for e in log.events if (e["kind"], e.get("what")) == ("log-seal", "key")}
         trusted |= {parse_key(text) for text, by in named for same, other in named if same == text and other != by}
-    need(packer in trusted, f"it was packed by {packer[0]} with a key that is none of yours, and that no two members have named")
+    need(packer in trusted, f"it was packed by {packer[0]} with a key that is not one of yours, and that no two members have named")
     confirms = [(log.member, e) for log in logs if log.key in trusted for e in log.events if (e["kind"], e.get("what"), e.get("archive")) == ("log-used", "archive", this)]
     members = sorted({member for member, _ in confirms})
     need(len(members) > 1, "no second member has confirmed it, so it rests on the word of one machine")
     for member, e in confirms:
-        need(e["for"] == (words or confirms[0][1]["for"]), f"{member} has confirmed it for other words: {e['for']}")
+        need(e["for"] == (words or confirms[0][1]["for"]), f"{member} has confirmed it for another purpose: {e['for']}")
     claims = [(member, point) for member, e in confirms for point in re.findall(POINT, " ".join(e["heads"]))] + [("", point) for point in heads]
     by_origin, out, notes = {log.origin: log for log in logs}, [], []
     found = {log.origin: roots(log.path, {int(p[1]) for _, p in claims if p[0] == log.origin})[1] for log in logs}
@@ -162,15 +162,15 @@ def verify(archive, given=None, words=None, heads=()):
             notes.append(f"{member} holds other records of {log.name} than this archive has: ask for an archive from there, too")
     for log in logs:
         if log.key not in trusted:
-            notes.append(f"{log.name} is not proven: its key is none of yours, and no two members have named it")
+            notes.append(f"{log.name} is not proven: its key is not one of yours, and no two members have named it")
             continue
         (_, since), (size, until) = log.cosigned(1, keys, trusted), log.cosigned(-1, keys, trusted)
         out.append(f"{log.name}: {log.size} records, {size} cosigned; first at {since}, last at {until}")
         notes += [note for fact, note in [
-            (log.number != "1", f"{log.member} has begun its {log.kind} anew, as {log.name}: its files were no longer what it had signed"),
-            (size < log.size, f"nobody else has cosigned the last {log.size - size} records of {log.name}"),
+            (log.number != "1", f"{log.member} has restarted its {log.kind} log, as {log.name}: its files were no longer what it had signed"),
+            (size < log.size, f"no other member has cosigned the last {log.size - size} records of {log.name}"),
             (log.flaw, f"line {log.flaw} of {log.name} was changed, or does not continue the one before, and was sealed like that"),
-            (log.member not in members, f"{log.member} has not confirmed this archive: it was away, or has left. Its newest records may be missing"),
+            (log.member not in members, f"{log.member} has not confirmed this archive: it was unreachable, or was removed. Its newest records may be missing"),
         ] if fact]
         notes += [f"{log.member} has recorded at {e['time'][:19]}Z about {e.get('name') or e.get('member')}: {e['what']}: {e.get('reason')}"
                   for e in log.events if e["kind"] == "log-seal" and e.get("what") in ("rewritten", "withheld", "accepted")]

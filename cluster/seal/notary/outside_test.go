@@ -76,7 +76,7 @@ func TestAWitnessOutside(t *testing.T) {
 	b.start()
 	c.settle()
 	c.eventually("b says what the witness lacks", func() bool {
-		return strings.Contains(b.pass(b.Pace.Alone), "do not reach the witness witness.example/w1: "+a.key.Log(seal.Events, 1).String()+": it does not know this log: send its operator the name, and the key "+a.key.String())
+		return strings.Contains(b.pass(b.Pace.Alone), "can't be sent to the witness witness.example/w1: "+a.key.Log(seal.Events, 1).String()+": it does not know this log: send its operator the name, and the key "+a.key.String())
 	})
 	x.mu.Lock()
 	for _, k := range keysOf(a, b) {

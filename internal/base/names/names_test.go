@@ -18,7 +18,7 @@ func TestRefusals(t *testing.T) {
 		check      func(string) error
 		name, want string
 	}{
-		{names.Guest, "Patient Records", `"Patient Records" is not a valid guest name: character 1 is 'P'; give lower-case letters, digits and hyphens, a letter or digit first and last, like "patient-records"`},
+		{names.Guest, "Patient Records", `"Patient Records" can't be a guest's name: character 1 is 'P'; give lower-case letters, digits and hyphens, a letter or digit first and last, like "patient-records"`},
 		{names.Guest, "ehr\n2", `character 4 is a line end`},
 		{names.Guest, "ehr-", `it ends with '-'; give lower-case letters, digits and hyphens, a letter or digit first and last, like "ehr"`},
 		{names.Guest, "..", `like "ehr-1"`},

@@ -11,7 +11,7 @@ import (
 const maxWordBytes = 40
 
 // meaningful are usual stop words that matter in technical text: "host down", "power off".
-var meaningful = map[string]bool{"down": true, "off": true, "up": true}
+var meaningful = map[string]bool{"down": true, "now": true, "off": true, "up": true}
 
 // Terms returns the stems of a text's words in order, without stop words and single letters.
 func Terms(text string) []string { return stemmer{}.terms(text) }

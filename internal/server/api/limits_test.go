@@ -140,7 +140,7 @@ func TestRequestsUnderWay(t *testing.T) {
 		held = append(held, <-b.hold)
 	}
 	c := b.client()
-	if status, text := b.ask(c, token, "POST", "/api/v1/guests/x/protect", ""); status != http.StatusTooManyRequests || !strings.Contains(text, "under way") {
+	if status, text := b.ask(c, token, "POST", "/api/v1/guests/x/protect", ""); status != http.StatusTooManyRequests || !strings.Contains(text, "in progress") {
 		t.Errorf("one more: %d %s", status, text)
 	}
 	// Another user is not concerned.

@@ -49,7 +49,7 @@ var Settings = []*Setting{
 	setting[console.SetStartAfterRequest, []string]{
 		Setting: Setting{Flag: "start-after", Type: ListType,
 			Help:    "guests that must be running before this one starts: comma-separated names, or none",
-			Details: "The order applies when guests start together, such as after a power failure. When their hosts shut down, they stop in reverse order.",
+			Details: "The order applies when guests start together, such as after a power failure. When their hosts shut down, they stop in reverse order. At most 16 guests can be listed; unknown names and cycles are refused.",
 			Form: SettingForm{Title: "Start order", Group: LifecycleSettings, Field: "start_after", Label: "Start after", Help: "Comma-separated guest names",
 				Notice: "%[1]s starts after these guests, and stops before them."}},
 		event: "set-start-after", key: "start_after", noun: "the start dependencies", summary: "Set the guests that start before this one",

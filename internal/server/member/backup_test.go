@@ -24,7 +24,7 @@ func TestBackupAndHardware(t *testing.T) {
 	ctx := t.Context()
 	b.sees("it knows of its replica", protectedBy("a", "b"))
 	_, _, err := b.client.Export(ctx, "g", console.ExportRequest{RoomBytes: 1 << 20})
-	says(t, "an export of a process that knows none", err, console.CodeRefused, "of an earlier version")
+	says(t, "an export of a process that knows none", err, console.CodeRefused, "runs an earlier version")
 	dirs, err := os.MkdirTemp("/var/tmp", "pollux-backup") // no host lets people write into a file system of its own, as the test's is
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestBackupAndHardware(t *testing.T) {
 
 	more := console.SetHardwareRequest{Hardware: pact.Hardware{MemoryBytes: 2 * s.MemoryBytes, CPUs: 2, DiskBytes: []uint64{0, 4 * s.Disks[1].SizeBytes}}, Operator: "ada"}
 	waits := console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 3}}
-	if g, err := a.client.SetHardware(ctx, "g", waits); err != nil || g.Spec.CPUs != s.CPUs || !strings.Contains(strings.Join(g.Warnings, "\n"), "this waits: processors 3") {
+	if g, err := a.client.SetHardware(ctx, "g", waits); err != nil || g.Spec.CPUs != s.CPUs || !strings.Contains(strings.Join(g.Warnings, "\n"), "stopped and started: vCPUs 3") {
 		t.Errorf("while it runs: %+v, %v", g, err)
 	}
 	if _, err := a.client.Stop(ctx, "g", console.StopRequest{}); err != nil {

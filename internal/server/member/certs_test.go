@@ -253,7 +253,7 @@ func TestARevokedHost(t *testing.T) {
 		}
 		// The vote stays with whoever leads. That is the witness, unless there has just been an election.
 		_, err = a.client.RemoveMember(ctx, s.Leader, console.RemoveMemberRequest{DryRun: true})
-		return isCode(err, console.CodeRefused) && strings.Contains(err.Error(), map[string]string{"w": "w alone votes", "a": "a holds a copy"}[s.Leader])
+		return isCode(err, console.CodeRefused) && strings.Contains(err.Error(), map[string]string{"w": "w is the only voter", "a": "a holds a copy"}[s.Leader])
 	})
 	tok, err := a.client.Token(ctx, console.TokenRequest{Name: "b", Role: "host"})
 	if err != nil {

@@ -38,7 +38,7 @@ func TestSnapshotsAndPlansOfALeavingHost(t *testing.T) {
 	plan := *p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }).Plan
 	plan.Host = "b"
 	p.ok(p.set(plan))
-	withoutDirectory("can't be re-pinned from b: c can't have backups")
+	withoutDirectory("can't be re-pinned from b: c can't store backups")
 
 	work, err := c.Maintain(ctx, "b", console.MaintenanceRequest{On: true, DryRun: true})
 	p.ok(nil, err)

@@ -142,7 +142,7 @@ func TestFailingBackSendsWhatDiffers(t *testing.T) {
 	line = south.sendsTo(north, "back", console.SiteFrom{ReuseDisks: true, ReuseBackups: north.plans})
 	line.left.Store(MiB + MiB/4)
 	south.backsUp(disk)
-	south.copyOf("g", "the line is broken", func(c site.Copy) bool { return c.Sending && strings.Contains(c.Error, "does not reach") })
+	south.copyOf("g", "the line is broken", func(c site.Copy) bool { return c.Sending && strings.Contains(c.Error, "can't reach") })
 	line.left.Store(1 << 40)
 	image = north.gets("back", 1)
 	passed(line, "the way back", MiB, 5*MiB/2)

@@ -56,10 +56,10 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 			code  console.Code
 			words []string
 		}{
-			"a bridge that no host has": {lan, console.CodeRefused, []string{`a: network card 0: this host has no bridge "br-a"`, `b: network card 0: this host has no bridge "br-b"`, "ip link add"}},
+			"a bridge that no host has": {lan, console.CodeRefused, []string{`a: NIC 0: this host has no bridge "br-a"`, `b: NIC 0: this host has no bridge "br-b"`, "ip link add"}},
 			"too much memory":           {with(func(s *pact.Spec) { s.MemoryBytes = pact.MaxMemoryBytes }), console.CodeRefused, []string{"a and b: the guest needs 4 TiB of memory, but this host has "}},
 			"a host that nobody knows":  {with(func(s *pact.Spec) { s.Hosts[1] = "z" }), console.CodeInvalid, []string{`"z" is not a host of this cluster`, "a and b"}},
-			"a witness":                 {with(func(s *pact.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is not a host of this cluster`, "witness"}},
+			"a witness":                 {with(func(s *pact.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is a witness, not a host`, "witness"}},
 		} {
 			_, err := w.client.Create(ctx, console.CreateRequest{Name: "g", Spec: try.spec, DryRun: dry})
 			says(t, what, err, try.code, try.words...)
@@ -87,7 +87,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		t.Errorf("a dry run of the start: %+v %v", g, err)
 	}
 	err = start()
-	says(t, "start", err, console.CodeTimeout, "the start is recorded", `b: network card 0: this host has no bridge "br-b"`)
+	says(t, "start", err, console.CodeTimeout, "the start is recorded", `b: NIC 0: this host has no bridge "br-b"`)
 	uplinktest.Bridge(t, "br-b")
 	if err := start(); err != nil {
 		t.Errorf("once there is a bridge: %v", err)

@@ -157,7 +157,7 @@ func TestOneHostShutsDown(t *testing.T) {
 			t.Errorf("%s has a process on a: %+v", name, g.Processes)
 		}
 	}
-	if g := w.finds("alone", "is off", func(g *console.Guest) bool { return g.Mode == pact.Stopped }); g.State != "starting" || !strings.Contains(g.Detail, "a shuts down") {
+	if g := w.finds("alone", "is off", func(g *console.Guest) bool { return g.Mode == pact.Stopped }); g.State != "starting" || !strings.Contains(g.Detail, "a is shutting down") {
 		t.Errorf("%s: %s", g.State, g.Detail)
 	}
 	// The machine was not switched off after all.

@@ -84,13 +84,13 @@ func TestNewServer(t *testing.T) {
 	if _, err := a.client.RemoveMember(ctx, "b", console.RemoveMemberRequest{Confirm: "b", Revoke: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.setHosts("a", "c"); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "c is no member") {
+	if err := a.setHosts("a", "c"); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "c is not a member") {
 		t.Errorf("a host that nobody knows: %v", err)
 	}
 	joinAs(t, a, "c", "host")
 	a.counts(3)
 	w.counts(3)
-	protect("b is no member", "guest hosts g a,c")
+	protect("b is not a member", "guest hosts g a,c")
 	w.givesHosts("a", "c")
 	a.sees("protected by the new server", protectedBy("a", "c"))
 }
@@ -108,7 +108,7 @@ func TestAnotherHostForTheReplica(t *testing.T) {
 
 	s.Nets = []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "nowhere"}}
 	for what, hosts := range map[string][]string{
-		"runs the guest": {"b", "c"}, "is a witness": {"a", "w"}, "d is no member": {"a", "b", "d"},
+		"runs the guest": {"b", "c"}, "is a witness": {"a", "w"}, "d is not a member": {"a", "b", "d"},
 	} {
 		if err := b.setHosts(hosts...); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), what) {
 			t.Errorf("hosts %v: %v", hosts, err)

@@ -18,7 +18,7 @@ func TestMaintenance(t *testing.T) {
 	on := console.MaintenanceRequest{On: true, Note: "new fans", Operator: "ada"}
 
 	plan, err := w.client.Maintain(ctx, "a", console.MaintenanceRequest{On: true, DryRun: true})
-	if err != nil || len(plan.Guests) != 2 || !strings.Contains(plan.Guests[0].Step, "goes to b") || !plan.Guests[0].Alone {
+	if err != nil || len(plan.Guests) != 2 || !strings.Contains(plan.Guests[0].Step, "moves to b") || !plan.Guests[0].Alone {
 		t.Errorf("dry run: %+v %v", plan, err)
 	}
 	if s, err := w.client.Status(ctx); err != nil || strings.Contains(strings.Join(s.Alarms, "\n"), "maintenance") {

@@ -85,7 +85,7 @@ func TestOverlappingOperations(t *testing.T) {
 	revert := console.RestoreRequest{Snapshot: "s", Confirm: "g"}
 	begun, err := c.Revert(ctx, "g", revert)
 	p.ok(nil, err)
-	p.w.job(begun.ID, func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") })
+	p.w.job(begun.ID, func(j console.DiskJob) bool { return strings.Contains(j.Step, "retrying to move") })
 	p.w.openTasks("revert")
 	running, refusal = overlap.Running{Operation: overlap.Restore, Host: "a", Offline: true}, "a revert of g is in progress on a"
 	check(overlap.Start, "a", func(dry bool) (any, error) { return c.Start(ctx, "g", console.StartRequest{DryRun: dry}) })

@@ -221,7 +221,7 @@ func TestALifeOfAPool(t *testing.T) {
 	const machine = " --kernel builtin:ledger --disk size=1M --start --memory "
 
 	h.chapter("create the guests", guests+1, false, func() {
-		h.says(h.order("guest create dc1"+machine+"700M --rooms 2"), "guest dc1 stays without a copy: placement only advises until `pollux placement on`")
+		h.says(h.order("guest create dc1"+machine+"700M --rooms 2"), "guest dc1 stays without a replica: placement only advises until `pollux placement on`")
 		h.order("placement on --patience 1s")
 		h.order("guest create dc2" + machine + "700M --apart dc1")
 		for n := 3; n <= guests; n++ { // with its process and delta cache each takes 1 GiB
@@ -232,7 +232,7 @@ func TestALifeOfAPool(t *testing.T) {
 		if !p.Forecast.Enough || len(p.Forecast.Broken) > 0 || dc1.Primary == dc2.Primary || h.hosts[dc1.Primary].cfg.Placement.Room == h.hosts[dc1.Replica].cfg.Placement.Room {
 			t.Errorf("%+v\n%s", p, h.ask("status"))
 		}
-		h.tells("placement plan", "north", "enough capacity", "placement is on", "No steps are pending")
+		h.tells("placement plan", "north", "enough capacity", "placement is on", "no pending steps")
 		h.tells("status", "After the loss of any one host there is capacity for a new replica of each of its guests.")
 		for line, want := range map[string]string{
 			"guest create big" + machine + fmt.Sprint(copies+1, "G"):    "not enough memory (h1, ",
@@ -241,7 +241,7 @@ func TestALifeOfAPool(t *testing.T) {
 			"guest create odd" + machine + "1M --net bridge=no-such-br": "no bridge",
 			"guest create odd" + machine + "1M --hosts h1,h2 --rooms 2": "--hosts pins",
 			"guest create dc1" + machine + "1M":                         "already",
-			"guest placement dc1 pool --rooms 3":                        "1 or 2 rooms",
+			"guest placement dc1 pool --rooms 3":                        "1 or 2 server rooms",
 			"placement on --patience 1ms":                               "between a second and a week",
 		} {
 			if out, err := h.try(line); err == nil || !strings.Contains(out, want) {
@@ -280,7 +280,7 @@ func TestALifeOfAPool(t *testing.T) {
 		h.join(next)
 		h.hosts[next].catchesUp()
 		h.witness.eventually("the new host is known", func() bool { _, err := h.try("member replace h4 " + next + " --dry-run"); return err == nil })
-		h.says(h.order("member replace h4 "+next+" --yes"), "h4 was removed from the cluster")
+		h.says(h.order("member replace h4 "+next+" --yes"), "h4 is no longer a member")
 		h.hosts["h4"].stop()
 		delete(h.hosts, "h4")
 		h.rests(0, nil)

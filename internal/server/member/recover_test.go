@@ -48,7 +48,7 @@ func TestMayRecover(t *testing.T) {
 		{"another log is longer", there(101, 7, "s"), "a w", "s has a newer log"},
 		{"another log is of a later term", there(50, 8, "s"), "a w", "s has a newer log"},
 		{"another log is longer, and older", there(200, 6, "s"), "a w", ""},
-		{"one that answers has a leader", map[string]consensus.Status{"s": {Leader: "a"}}, "a w", "a leads it"},
+		{"one that answers has a leader", map[string]consensus.Status{"s": {Leader: "a"}}, "a w", "a is the leader"},
 		{"one that answers has not heard that this machine leads no more", map[string]consensus.Status{"s": {Leader: "b"}}, "a w", ""},
 		{"one answers that joined later", there(1, 1, "n"), "a w s", "and is not in its log"},
 	} {
@@ -74,7 +74,7 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 		t.Errorf("beside a daemon: %v", err)
 	}
 	b.stop()
-	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "majority") {
+	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "which is a quorum") {
 		t.Errorf("while all are there: %v", err)
 	}
 	a.stop()
@@ -107,7 +107,7 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 		m.start()
 		m.eventually("it says that an operator recovered the cluster without it", func() bool {
 			s, err := m.client.Status(ctx)
-			return err == nil && strings.Contains(s.Apart, "goes on without "+m.cfg.Name)
+			return err == nil && strings.Contains(s.Apart, "recovered the cluster without "+m.cfg.Name)
 		})
 		if _, err := m.client.Start(ctx, "g", console.StartRequest{}); !isCode(err, console.CodeRefused) {
 			t.Errorf("%s takes orders: %v", m.cfg.Name, err)

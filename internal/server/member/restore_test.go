@@ -175,9 +175,9 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	check(os.MkdirAll(blocks, 0o700))
 	begun, err = c.Revert(ctx, "g", console.RestoreRequest{Snapshot: "frozen", Confirm: "g", Start: true})
 	check(err)
-	stuck := func(j console.DiskJob) bool { return strings.Contains(j.Step, "again and again") }
+	stuck := func(j console.DiskJob) bool { return strings.Contains(j.Step, "retrying to move") }
 	w.job(begun.ID, stuck)
-	says(t, "too late", second(c.Cancel(ctx, "g", console.CancelRequest{})), console.CodeRefused, "can't be cancelled")
+	says(t, "too late", second(c.Cancel(ctx, "g", console.CancelRequest{})), console.CodeRefused, "can no longer be cancelled")
 	says(t, "a start in the middle", second(c.Start(ctx, "g", console.StartRequest{})), console.CodeRefused, "a revert of g is in progress on b")
 	b.stop()
 	if left, err := c.Snapshots(ctx, "g"); err != nil || len(left.Snapshots) != 1 || !slices.Equal(left.Silent, []string{"b"}) {

@@ -53,7 +53,7 @@ func TestSeveralGuests(t *testing.T) {
 		gives(move, "alone:unprotected app:b db:b typo:no_such_guest")
 	}
 	a.task("run a command on several guests: switchover", activity.Failed, func(t console.Task) bool { return t.Detail == "not done for 2 of 4 guests" })
-	a.task("move db from a to b", activity.Done, func(t console.Task) bool { return t.By == "user:otto" })
+	a.task("switch over db from a to b", activity.Done, func(t console.Task) bool { return t.By == "user:otto" })
 
 	gives(console.SeveralRequest{Order: "stop", Tag: "none"}, "no guest has the tag none")
 	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests are protect, reset, resume, start, stop")

@@ -143,7 +143,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.sees("protected", protectedBy("a", "b"))
-	if why := a.alarms(); strings.Contains(why, "kept out") {
+	if why := a.alarms(); strings.Contains(why, "quarantined") {
 		t.Errorf("errors of the past count: %s", why)
 	}
 	counter(a, 1000+config.DefaultCorrectableErrors)
@@ -164,7 +164,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 	if err := b.client.ReportMemoryErrors(ctx, r); err != nil {
 		t.Fatal(err)
 	}
-	b.eventually("two alarms", func() bool { return strings.Count(b.alarms(), "is kept out: memory module") == 2 })
+	b.eventually("two alarms", func() bool { return strings.Count(b.alarms(), "is quarantined: memory module") == 2 })
 	if why := b.why("a"); why != "" {
 		t.Errorf("it is to leave b for a: %s", why)
 	}

@@ -65,7 +65,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 	// The primary's host has the current disk, and waits all the same: the other one may hold the guest's memory.
 	a.start()
 	a.sees("nobody runs it", func(g *console.Guest) bool { return g.State == health.Down && reason(g, health.NobodyRunsIt, "b") })
-	if alarms := a.alarms(); !strings.Contains(alarms, "pollux guest start g --host a --host-off b --accept-loss REASON` starts it from the disk of a, and nothing is lost") {
+	if alarms := a.alarms(); !strings.Contains(alarms, "pollux guest start g --host a --host-off b --accept-loss REASON` starts it from the disk of a, and no flushed write is lost") {
 		t.Errorf("alarms: %s", alarms)
 	}
 	// The order that it names does it.

@@ -144,7 +144,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	p.ok(nil, os.Mkdir(depot, 0o700))
 	small, err := accept(100 << 10)
 	p.ok(nil, err)
-	says(t, "half a token", send(small.Token[:60], 0), console.CodeRefused, "no token")
+	says(t, "half a token", send(small.Token[:60], 0), console.CodeRefused, "not a token")
 	says(t, "another host answers", send(strings.Replace(small.Token, ".c.", ".d.", 1), 0), console.CodeRefused, "it is c, not d")
 	p.ok(nil, send(small.Token, 0))
 	p.run()
@@ -250,7 +250,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		all, _ := c.client.Sites(ctx)
 		return len(all) == 1 && len(all[0].Takeover) == 2 && all[0].Takeover[0].Done && all[0].Takeover[1].Done
 	})
-	c.task("take over the guests of a site, north", activity.Done)
+	c.task("fail over the guests of a site, north", activity.Done)
 	p.w.task("send copies to the site south", activity.Done)
 	says(t, "once more", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeRefused, "already exists here")
 

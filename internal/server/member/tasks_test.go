@@ -189,11 +189,11 @@ func TestTasksOfMoves(t *testing.T) {
 	// A stop supersedes the switchover, and completes the move: there is no replica left to keep.
 	ok(w.client.Switchover(ctx, "g", console.SwitchoverRequest{Wait: noWait}))
 	ok(w.client.SetHosts(ctx, "g", toC))
-	a.openTasks("move g from a to b", "set the hosts")
+	a.openTasks("switch over g from a to b", "set the hosts")
 	id := a.task("set the hosts", activity.Running).ID
 	ok(w.client.Stop(ctx, "g", console.StopRequest{Wait: noWait}))
 	a.task("stop g", activity.Done)
-	a.task("move g from a to b", activity.Stopped)
+	a.task("switch over g from a to b", activity.Stopped)
 	a.task("set the hosts", activity.Done, func(t console.Task) bool { return t.ID == id })
 	a.openTasks()
 }

@@ -66,7 +66,7 @@ func TestMaintenanceAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.eventually("an alarm says why", func() bool {
-		return strings.Contains(b.alarms(), "has not begun: a has the last good copy of a guest that should run. guest alone")
+		return strings.Contains(b.alarms(), "has not started: a has the last good copy of a guest that should run. guest alone")
 	})
 	for _, step := range []func(*machine){(*machine).stop, (*machine).start, (*machine).catchesUp} {
 		for _, m := range []*machine{a, b, w} {

@@ -123,7 +123,7 @@ var asleep = invented.M{"name": "asleep", "state": "suspended", "spec": invented
 
 func TestWhatWaitsIsShownAndStays(t *testing.T) {
 	pages := New(invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep), nil)
-	for path, want := range map[string]string{"/guests/asleep/hardware": "processors 4 instead of 1", "/guests/asleep/do/hardware": `value="4"`} {
+	for path, want := range map[string]string{"/guests/asleep/hardware": "vCPUs 4 instead of 1", "/guests/asleep/do/hardware": `value="4"`} {
 		if _, page := get(t, pages, path); !strings.Contains(page, want) {
 			t.Errorf("%s lacks %q", path, want)
 		}

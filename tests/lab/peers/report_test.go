@@ -15,7 +15,7 @@ func TestTable(t *testing.T) {
 		}, {
 			Name: "COLO", Served: []served{{"SET", 4334, 0, []float64{130, 98.7}}, {Case: "TIME"}, {"reads", 58.54, 17.0204, nil}}, Pauses: &pauses{PerSecond: 3.25, MedianMs: 51.2, LongestMs: 242.6},
 			Gaps: map[event]*gap{becomesProtected: {NobodyMs: 490.6, ClientMs: 491}, powerCut: nil}, Resets: 6, Unanswered: 7, Wrong: 1,
-			Failures: []string{"power cut: some clients receive no replies"},
+			Failures: []string{"power cut: not every client gets replies"},
 		}, {Name: "Pollux", RoundTripMs: 0.031, Failures: []string{"ended: no room"}},
 	}}
 	var b strings.Builder
@@ -40,7 +40,7 @@ connections reset                                0         6             -
 requests without an answer                       0         7             -
 wrong answers                                    0         1             -
 
-COLO: power cut: some clients receive no replies
+COLO: power cut: not every client gets replies
 
 Pollux: ended: no room
 `

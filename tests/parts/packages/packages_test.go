@@ -189,7 +189,7 @@ func life(t *testing.T, older, repository string) {
 		t.Error("the daemon runs after the removal")
 	}
 	guestRuns("the removal")
-	says("a purge beside a guest", m.fails(t, "apt-get", "purge", "-y", "pollux"), "not purged: guests, or copies of them, still have processes on this machine: ehr.")
+	says("a purge beside a guest", m.fails(t, "apt-get", "purge", "-y", "pollux"), "not purged: guests or replicas still have processes on this machine: ehr.")
 	guestRuns("a purge")
 	m.run(t, "test", "-e", "/etc/pollux/pollux.toml")
 	m.run(t, "sh", "-c", "kill $(cat /root/guest)")

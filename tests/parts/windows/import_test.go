@@ -272,12 +272,12 @@ func TestRefusals(t *testing.T) {
 		phony
 		says string
 	}{
-		"hibernated":         {hibernated("HIBR"), "not shut down completely: it hibernates.*powercfg /h off"},
-		"Fast Startup":       {phony{harm: inUse(2, 0)}, "not shut down completely: .*fast start"},
+		"hibernated":         {hibernated("HIBR"), "not shut down completely: it is hibernated.*powercfg /h off"},
+		"Fast Startup":       {phony{harm: inUse(2, 0)}, "not shut down completely: .*Fast Startup"},
 		"power cut":          {phony{harm: inUse(1, 1)}, "not shut down completely: its file system"},
 		"dirty volume":       {phony{harm: func(t *testing.T, v string) { run(t, "", "ntfsfix", v) }}, "not shut down completely: its file system is marked"},
-		"dirty SYSTEM":       {phony{mounted: dirty("SYSTEM")}, "not shut down completely: .*SYSTEM has changes"},
-		"dirty SOFTWARE":     {phony{mounted: dirty("SOFTWARE")}, "not shut down completely: .*SOFTWARE has changes"},
+		"dirty SYSTEM":       {phony{mounted: dirty("SYSTEM")}, "not shut down completely: .*SYSTEM has unapplied changes"},
+		"dirty SOFTWARE":     {phony{mounted: dirty("SOFTWARE")}, "not shut down completely: .*SOFTWARE has unapplied changes"},
 		"BitLocker":          {overwritten(3, "-FVE-FS-"), "partition 3 is encrypted with BitLocker.*manage-bde -off"},
 		"dynamic disk":       {phony{kind: "AF9B60A0-1431-4F62-BC68-3311714A69AD"}, "partition 3 belongs to a dynamic disk"},
 		"damaged volume":     {overwritten(11, "\xff\xff\xff"), "partition 3 is unreadable.*chkdsk"},
@@ -285,7 +285,7 @@ func TestRefusals(t *testing.T) {
 		"no Windows":         {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows")) }}, "no Windows installation found on the disk"},
 		"32 bits":            {phony{processor: "x86"}, "is for x86"},
 		"Server 2008 R2":     {phony{build: "7601"}, "older than Windows 8"},
-		"newer than the ISO": {phony{build: "26100"}, "no driver netkvm for Windows Server 2025.*is for 2k19, 2k22"},
+		"newer than the ISO": {phony{build: "26100"}, "no driver netkvm for Windows Server 2025.*supports 2k19, 2k22"},
 		// These show when some files have been written.
 		"full": {phony{mounted: func(t *testing.T, c string) {
 			if os.WriteFile(c+"/full", make([]byte, windowsSectors*512), 0o600) == nil {
@@ -357,7 +357,7 @@ scsi0:1.fileName = "data.vmdk"
 `)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) { // a poll
 		said, code := pollux(t, "guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--dry-run")
-		if code == 0 && strings.Contains(said, "`--virtio-win virtio-win.iso` injects it along") && !strings.Contains(said, "No daemon") {
+		if code == 0 && strings.Contains(said, "`--virtio-win virtio-win.iso` injects it") && !strings.Contains(said, "No daemon") {
 			break
 		} else if time.Now().After(end) {
 			t.Fatalf("exit code %d: %s", code, said)
@@ -390,7 +390,7 @@ scsi0:1.fileName = "data.vmdk"
 	if !bytes.Equal(get(t, disks+"disk1.raw"), get(t, data)) {
 		t.Error("the second disk has changed")
 	}
-	if said, code := pollux(t, "guest", "import", "copy", vmx, "--config", config, "--hosts", "a", "--virtio-win", medium, anyHost, "-o", "json"); code != 0 || !strings.Contains(said, `"what": "first start"`) {
+	if said, code := pollux(t, "guest", "import", "copy", vmx, "--config", config, "--hosts", "a", "--virtio-win", medium, anyHost, "-o", "json"); code != 0 || !strings.Contains(said, `"what": "first boot"`) {
 		t.Errorf("for a script, exit code %d: %s", code, said)
 	}
 	again, said, code := importDisk(t, medium, disks+"disk0.raw")

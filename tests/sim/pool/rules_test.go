@@ -62,7 +62,7 @@ func (w *world) checkStep(l *leader, g *guest, to int) {
 				w.fail(oneAtOnce, "the replica of %s moves, while %s has none or moves it", g.name, o.name)
 			}
 		}
-		w.evened = w.evened && strings.Contains(s.Why, "twice as much")
+		w.evened = w.evened && strings.Contains(s.Why, "twice the memory utilization")
 		// A move that its new host fails leaves the replica where it is, and costs no protection. Each host may do that twice.
 		if g.begun++; g.moves == 4 || g.begun > 4+2*len(w.hosts) {
 			w.fail(rest, "the replica of %s has moved %d times, and is to move for the %dth time", g.name, g.moves, g.begun)

@@ -150,7 +150,7 @@ func TestAGuestThatIsBeingStarted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := r.Headline() + ": " + strings.Join(r.Remarks(), " "); got != "No guest has run yet in December 2026: Being started: ehr2. Not meant to run: nodisk." {
+	if got := r.Headline() + ": " + strings.Join(r.Remarks(), " "); got != "No guest has run yet in December 2026: Starting: ehr2. Not meant to run: nodisk." {
 		t.Error(got)
 	}
 }

@@ -78,7 +78,7 @@ func syslogLine(e event, l Letter, most int) string {
 		}
 	}
 	b.WriteString("] \xef\xbb\xbf") // the mark by which the message is known to be UTF-8
-	text := map[string]string{"cleared": "Cleared: ", "open": "Still: "}[e.what] + e.Text
+	text := map[string]string{"cleared": "Cleared: ", "open": "Still open: "}[e.what] + e.Text
 	if e.Remedy != "" && e.what != "cleared" {
 		text += " Action: " + e.Remedy
 	}

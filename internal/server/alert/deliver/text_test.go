@@ -35,7 +35,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		err  error
 		says string
 	}{
-		{x509.CertificateInvalidError{Cert: &x509.Certificate{}, Reason: x509.Expired}, "renewed"},
+		{x509.CertificateInvalidError{Cert: &x509.Certificate{}, Reason: x509.Expired}, "renew the server's certificate"},
 		{x509.UnknownAuthorityError{Cert: &x509.Certificate{}}, "--ca"}, // also of one that has signed itself
 		{x509.HostnameError{Certificate: &x509.Certificate{}, Host: "mail"}, "subjectAltName"},
 		{x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{"mail.example"}}, Host: "mail"}, "name that is in its certificate"},

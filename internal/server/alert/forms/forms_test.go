@@ -64,7 +64,7 @@ func TestWhatAnEventMeans(t *testing.T) {
 
 func TestMessagesForSyslog(t *testing.T) {
 	e := event(audit.Takeover, "dataplane", `"epoch":9`)
-	want := `<109>1 2026-03-01T12:00:00.123456Z a pollux - takeover [event@32473 cluster="c1" seq="7" guest="ehr" actor="dataplane" ehr failed over to text="a, as of epoch 9"] ` + string(e.Line)
+	want := `<109>1 2026-03-01T12:00:00.123456Z a pollux - takeover [event@32473 cluster="c1" seq="7" guest="ehr" actor="dataplane" text="ehr failed over to a, as of epoch 9"] ` + string(e.Line)
 	if got := string(Syslog(e)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
