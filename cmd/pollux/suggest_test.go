@@ -39,7 +39,7 @@ func TestSuggestions(t *testing.T) {
 		"pollux guest snapshot delete": "delsnapshot ehr; snapshot.remove",
 		"pollux guest snapshot list":   "listsnapshot ehr; snapshot-list ehr",
 		"pollux guest snapshot revert": "snapshot-revert ehr; guest snapshot rollback ehr; guest snapshot restore ehr",
-		"pollux guest start":           "guest boot ehr; guest run ehr; poweron ehr; guest power-on ehr; strat ehr; guest strat ehr --yes; guest strat --help; help guest strat",
+		"pollux guest start":           "guest boot ehr; poweron ehr; guest power-on ehr; strat ehr; guest strat ehr --yes; guest strat --help; help guest strat",
 		"pollux guest status":          "guest config ehr; domstate ehr",
 		"pollux guest stop":            "guest poweroff ehr; guest power-off ehr; guest halt ehr",
 		"pollux guest suspend":         "hibernate ehr; guest save ehr; pause ehr",
@@ -86,7 +86,7 @@ func TestSuggestions(t *testing.T) {
 // A word that fits several commands lists the one that is wanted, though not always first.
 func TestAmbiguousSuggestions(t *testing.T) {
 	for line, want := range map[string]string{
-		"backup create ehr": "guest backup", "guest resize ehr": "guest set", "log": "events", "cluster": "status", "guest failover ehr": "guest switchover",
+		"backup create ehr": "guest backup", "guest resize ehr": "guest set", "log": "events", "guest run ehr": "guest start", "cluster": "status", "guest failover ehr": "guest switchover",
 	} {
 		if out, code := typeWords(t, strings.Fields(line)...); code != exitUsage || !strings.Contains(out, "\n  pollux "+want+"  ") {
 			t.Errorf("%s: exit code %d, want %s in:\n%s", line, code, want, out)

@@ -201,7 +201,7 @@ func TestARestoredMachine(t *testing.T) {
 	}
 	a.c.settle()
 	r, events := a.proven(keys)
-	for _, want := range []string{"name:eve ", "name:before the others are reached ", "a has begun its events anew", "about a: accepted: restored, ticket 17"} {
+	for _, want := range []string{"name:eve ", "name:before the others are reached ", "a has restarted its events log", "about a: accepted: restored, ticket 17"} {
 		if !strings.Contains(events+strings.Join(r.Notes, "\n"), want) {
 			t.Errorf("%q is missing: %q\n%s", want, r.Notes, events)
 		}

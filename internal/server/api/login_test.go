@@ -133,7 +133,7 @@ func TestLoggingOutWhereTheSessionCannotEnd(t *testing.T) {
 		says   string // "": no page
 		leaves bool
 	}{
-		{leaveButton, fmt.Errorf("the session goes on until 12:00 UTC: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "the cluster has no quorum", true},
+		{leaveButton, fmt.Errorf("the session goes on until 12:00 UTC: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "This browser is logged out, but its session could not be ended: the cluster has no quorum", true},
 		{leaveButton, fmt.Errorf("%w: upgrade b first", refusal.ErrRefused), "https://a.example", http.StatusConflict, "upgrade b first", true},
 		{leaveButton, console.Errorf(console.CodeUnauthorized, "the session has ended"), "https://a.example", http.StatusSeeOther, "", true},
 		{leaveByAPI, fmt.Errorf("x: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "", true},

@@ -86,7 +86,7 @@ func isProven(t *testing.T, members ...*machine) {
 		}
 		delete(hashes, e.Hash)
 	}
-	if len(hashes) > 0 || slices.ContainsFunc(r.Notes, func(n string) bool { return !strings.HasPrefix(n, "nobody else has cosigned the last") }) {
+	if len(hashes) > 0 || slices.ContainsFunc(r.Notes, func(n string) bool { return !strings.HasPrefix(n, "no other member has cosigned the last") }) {
 		t.Errorf("%d events are missing in %+v", len(hashes), r)
 	}
 }
