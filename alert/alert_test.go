@@ -61,7 +61,7 @@ func TestReceiversAreChecked(t *testing.T) {
 		"contains no PEM certificate":           func(r *Receiver) { r.CA = "x" },
 		"unknown severity":                      func(r *Receiver) { r.Severities = append(r.Severities, "panic") },
 		"the reminder interval must be between": func(r *Receiver) { r.RemindSeconds = 1 },
-		"must begin with https://":                  func(r *Receiver) { r.Kind, r.Format, r.URL = Webhook, JSON, "file:///etc/passwd" },
+		"must begin with https://":              func(r *Receiver) { r.Kind, r.Format, r.URL = Webhook, JSON, "file:///etc/passwd" },
 		"at least 8 characters":                 func(r *Receiver) { r.Kind, r.User, r.Secret = SNMP, "u", "short"; r.Complete() },
 	} {
 		r := good()
@@ -118,7 +118,7 @@ func TestTokensInPlaceOfPasswords(t *testing.T) {
 		t.Error("an older version would send without a login, or with the client's secret as a password")
 	}
 	for says, change := range map[string]func(*Receiver){
-		"must begin with https://":             func(r *Receiver) { r.TokenURL = "http://login.example/token" },
+		"must begin with https://":         func(r *Receiver) { r.TokenURL = "http://login.example/token" },
 		"the client's secret":              func(r *Receiver) { r.ClientSecret = "" },
 		"and no password":                  func(r *Receiver) { r.Secret = "word" },
 		"requires an encrypted connection": func(r *Receiver) { r.Security = Plain },

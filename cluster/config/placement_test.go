@@ -15,7 +15,7 @@ func TestPlacement(t *testing.T) {
 		"":                     {Room: "north", Labels: []string{"ssd"}, MemoryMiB: 1024},
 		"placement.room":       {Room: "North Wing"},
 		"placement.labels":     {Labels: []string{""}},
-		"the limit is 32":           {Labels: make([]string, 33)},
+		"the limit is 32":      {Labels: make([]string, 33)},
 		"placement.memory_mib": {MemoryMiB: 256 << 30}, // bytes
 	} {
 		if err := p.validate(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -133,7 +133,7 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 		says("/"+member+"+", "events", "keys")
 	}
 	keys, archive := file(t, "keys", []byte(says("", "events", "keys"))), filepath.Join(office, "archive")
-	says("is written", "events", "export", archive, "--for", "visit 4711")
+	says("was written", "events", "export", archive, "--for", "visit 4711")
 
 	offline := func(args ...string) ending {
 		return run(t, "", append([]string{testbed.Program, "--socket", filepath.Join(office, "none"), "evidence", "--archive", archive, "--keys", keys}, args...)...)

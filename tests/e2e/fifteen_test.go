@@ -39,7 +39,7 @@ func TestFifteenQuestions(t *testing.T) {
 	v.protected()
 
 	orders := v.ask(1, "Who did what to the EHR guest last month?", "events --guest ehr --about orders --since 30d",
-		`a +order-outcome +\S+ created ehr on a,b`, `w +order-outcome +ada moved ehr from \w to \w, as a drill`, `vic tried to stop ehr.*, and was refused`,
+		`a +order-outcome +\S+ created ehr on a,b`, `w +order-outcome +ada switched over ehr from \w to \w, as a drill`, `vic tried to stop ehr.*, and was refused`,
 		`tried to delete ehr.*, and was refused`, `set the crash action of ehr to stop \(it was keep\)`)
 	if strings.Contains(orders, "=") {
 		t.Errorf("these are no sentences:\n%s", orders)
@@ -49,7 +49,7 @@ func TestFifteenQuestions(t *testing.T) {
 		t.Fatal("ada's order has no identity")
 	}
 	v.ask(2, "From where?", "events --order "+id[1],
-		`w +operator-order +ada ordered to move ehr .*, from `+ip+`\n`, `[ab] +operator-order +ada ordered to move ehr.*, from `+ip+`, through w`, `w +order-outcome +ada moved ehr .*, from `+ip)
+		`w +operator-order +ada requested to switch over ehr .*, from `+ip+`\n`, `[ab] +operator-order +ada requested to switch over ehr.*, from `+ip+`, through w`, `w +order-outcome +ada switched over ehr .*, from `+ip)
 	v.ask(3, "Who tried and failed?", "events --about refused",
 		`an unauthenticated client was denied access by w, from `+ip+`.*a wrong token`, `vic tried to stop ehr, from `+ip+`, and was refused: permission denied: the role of vic is viewer`,
 		`tried to delete ehr.*, on the local socket of a.*, and was refused`)
@@ -57,7 +57,7 @@ func TestFifteenQuestions(t *testing.T) {
 	v.ask(5, "Was the last failover clean?", "evidence ehr", `Failover of guest ehr from \w to \w, .*: nothing lost`, `The witness w recorded that Raft log entry \d+`)
 	v.ask(6, "How do you know that nothing was lost?", "evidence ehr", `Survivor +\w had last acknowledged epoch \d+.*(\n .*)*`, `Data lost \(RPO\) +None, by .*(\n .*)*`)
 	v.ask(7, "How long did users wait?", "evidence ehr", `Gap \(RTO\) +[\d.]+ m?s from .*(\n .*)*`, `Clients +.*(\n .*)*`)
-	v.ask(8, "Who could have changed this log?", "events seals", `a\.\w+\.events\.1 +written .*B +[1-9]\d* +[bw]`, `b\.\w+\.events\.1 +written .*B +[1-9]\d* +[aw]`, `w\.\w+\.events\.1 +written .*B +[1-9]\d* +[ab]`)
+	v.ask(8, "Who could have changed this log?", "events seals", `a\.\w+\.events\.1 +active .*B +[1-9]\d* +[bw]`, `b\.\w+\.events\.1 +active .*B +[1-9]\d* +[aw]`, `w\.\w+\.events\.1 +active .*B +[1-9]\d* +[ab]`)
 	v.ask(10, "When was the contingency plan last tested?", "evidence ehr", `Failover was last tested on .*, by a switchover.*(\n\w.*)*`, `.*switchover \(test\).*ticket 4711.*`)
 
 	v.reviews()
@@ -189,7 +189,7 @@ func (v *visit) reviews() {
 	v.matches(v.must(v.root("events", "verify", all)), `is intact: .* the log of a .* the log of b .* the log of w `)
 
 	shown := v.until(func() (string, error) { return v.as("eve", "events", "--since-last-review") },
-		`(?s)^Exceptions:\n.*vic tried to stop ehr.* took ehr over.*\nOther events:\n.*ada moved ehr`, "`pollux events reviewed a:\\d+,b:\\d+,w:\\d+`")
+		`(?s)^Exceptions:\n.*vic tried to stop ehr.* ehr failed over to.*\nOther events:\n.*ada switched over ehr`, "`pollux events reviewed a:\\d+,b:\\d+,w:\\d+`")
 	through := regexp.MustCompile("reviewed (a:.*)`").FindStringSubmatch(shown)[1]
 	v.must(v.root("user", "remove", "vic")) // which she has not seen
 	v.must(v.as("eve", "events", "reviewed", through, "--note", "vic will get training", "--next", "1s"))

@@ -84,7 +84,7 @@ func TestQualifyPair(t *testing.T) {
 		t.Errorf("the first link works, the second does not: %+v", links)
 	}
 	// A bridge lets four bytes more pass, for a VLAN's tag.
-	if c := find(t, r, "pair.link.mtu")[0]; c.Result != report.Failed || !strings.Contains(c.Seen, "more than 130") && !strings.Contains(c.Seen, "more than 129") {
+	if c := find(t, r, "pair.link.mtu")[0]; c.Result != report.Failed || !strings.Contains(c.Seen, "larger than 130") && !strings.Contains(c.Seen, "larger than 129") {
 		t.Errorf("packets of 1300 bytes pass: %+v", c)
 	}
 	if c := find(t, r, "pair.bridge")[0]; c.Result != report.Failed || !strings.Contains(c.Seen, "a has no bridge dmz") {

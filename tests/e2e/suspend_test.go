@@ -273,7 +273,7 @@ func TestSuspend(t *testing.T) {
 	s.must("", "suspend", "--no-wait")
 	room(8 << 10)
 	signal(unix.SIGCONT)
-	s.await("the guest waited for room", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no room") })
+	s.await("the guest waited for room", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no disk space") })
 	room(2 * g.Spec.MemoryBytes)
 	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
 	s.must("primary "+second, "resume")

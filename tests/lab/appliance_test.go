@@ -165,7 +165,7 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) {
 	m.answers(ctx, "SSH public key", key)
 	m.answers(ctx, "Root password", rootPassword)
 	m.answers(ctx, "Repeat the password", rootPassword)
-	s.Log(m.answers(ctx, "To erase nvme0n1", "nvme0n1"))
+	s.Log(m.answers(ctx, "to erase nvme0n1", "nvme0n1"))
 	s.Log(m.answers(ctx, "Press Enter to restart", ""))
 }
 

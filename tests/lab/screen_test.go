@@ -120,7 +120,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 		t.Helper()
 		browser.Do(t, o.tab, name, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label='Send %s']", name))))
 	}
-	says("does not run")
+	says("is not running")
 	s.must("it is started", s.c.Start(ctx, "g"))
 	s.must("b is off, which leaves the processors to the installer", b.PowerCut())
 	o.reads("Boot Maintenance Manager", func() { button("Esc") })

@@ -25,16 +25,16 @@ func TestWhenAnExportIsRefused(t *testing.T) {
 		memory        diagnosis.Memory
 	}
 	for want, change := range map[string]func(*order){
-		"<nil>":                  func(*order) {},
-		"buffer must be between": func(o *order) { o.room = minRoom - 1 },
-		"not -1 bytes":           func(o *order) { o.room = -1 },
+		"<nil>":                   func(*order) {},
+		"buffer must be between":  func(o *order) { o.room = minRoom - 1 },
+		"not -1 bytes":            func(o *order) { o.room = -1 },
 		"and 1 TiB":               func(o *order) { o.room = maxRoom + 1 },
-		"between 1 second":          func(o *order) { o.seconds = -1 },
+		"between 1 second":        func(o *order) { o.seconds = -1 },
 		"and 7 days":              func(o *order) { o.seconds = 1 << 55 }, // which are 0 as nanoseconds
-		"no writable disk":       func(o *order) { o.Spec.Disks[0].ReadOnly = true },
-		"it is solo":             func(o *order) { o.Mode = pact.Solo },
-		"replica is on a":        func(o *order) { o.Replica.Host = "a" },
-		"1024 MiB of memory, but":  func(o *order) { o.memory.Available = 1 << 20 },
+		"no writable disk":        func(o *order) { o.Spec.Disks[0].ReadOnly = true },
+		"it is solo":              func(o *order) { o.Mode = pact.Solo },
+		"replica is on a":         func(o *order) { o.Replica.Host = "a" },
+		"1024 MiB of memory, but": func(o *order) { o.memory.Available = 1 << 20 },
 	} {
 		o := order{memory: diagnosis.Memory{Total: 8 << 20, Available: 6 << 20}}
 		o.Mode, o.Replica.Host, o.Spec.Disks = pact.Protected, "b", []pact.DiskSpec{{SizeBytes: 4096}}

@@ -112,7 +112,7 @@ func TestFormOfAnOrder(t *testing.T) {
 		"a snapshot's name":         func(o *Order) { o.Snapshot = ".." },
 		"is missing":                func(o *Order) { o.Snapshot = "" },
 		"not a normalized absolute": func(o *Order) { o.From.Directory = "backup" },
-		"start at 1":                 func(o *Order) { o.From.Backup = -1 },
+		"start at 1":                func(o *Order) { o.From.Backup = -1 },
 		"the note has 201":          func(o *Order) { o.Note += "x" },
 		"up to 3660 days":           func(o *Order) { o.Keep++ },
 		"ID":                        func(o *Order) { o.ID = "a/b" },

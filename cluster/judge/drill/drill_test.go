@@ -46,7 +46,7 @@ func TestBadRequests(t *testing.T) {
 		"a probe's name":             {probe("command:/bin/sh"), probe("command:a;b"), probe("command:")},
 		"write it":                   {probe("5432"), probe(""), probe("http:80")},
 		"has unprintable characters": {probe("http://ehr/\x1b[2J"), probe("http://ehr/" + strings.Repeat("a", 200))},
-		"specify 1 to 8 probes":         {func(r *Request) { r.Probes = nil }, func(r *Request) { r.Probes = make([]string, 9) }},
+		"specify 1 to 8 probes":      {func(r *Request) { r.Probes = nil }, func(r *Request) { r.Probes = make([]string, 9) }},
 		"the guest has NICs 0 to":    {func(r *Request) { r.Card = 2 }, func(r *Request) { r.Card = -1 }},
 		"to 6 hours":                 {func(r *Request) { r.TimeoutSeconds = -1 }, func(r *Request) { r.TimeoutSeconds = 1 << 62 }},
 		"shorten the comparison":     {func(r *Request) { r.CompareSeconds = -1 }, func(r *Request) { r.CompareSeconds = 300 }, func(r *Request) { r.CompareSeconds, r.TimeoutSeconds = 1<<62, 60 }},

@@ -99,9 +99,9 @@ func TestText(t *testing.T) {
 	for want, s := range map[string]Status{
 		"waiting for c":                     {},
 		"25 % of the disks are copied, 3 M": {Copy: &link.Ahead{Round: 1, Bytes: 1 << 40, Of: 4 << 40, Sent: 3 << 20}},
-		"(pass 2)":                         {Copy: &link.Ahead{Round: 2, Of: 1}},
+		"(pass 2)":                          {Copy: &link.Ahead{Round: 2, Of: 1}},
 		"the disks are copied":              {Copy: &link.Ahead{Round: 2, Of: 1, Ready: true}},
-		"retrying: refused":              {Copy: &link.Ahead{Error: "refused"}},
+		"retrying: refused":                 {Copy: &link.Ahead{Error: "refused"}},
 		"from b to c was abandoned: full":   {GivenUp: "full"},
 	} {
 		if s.From, s.To = "b", "c"; !strings.Contains(s.Text(), want) {

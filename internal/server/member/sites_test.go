@@ -256,7 +256,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 
 	// The first site was not off after all.
 	p.run()
-	p.w.copyOf("g", "it is refused", func(c site.Copy) bool { return c.TakenOver && strings.Contains(c.Error, "has taken over") })
+	p.w.copyOf("g", "it is refused", func(c site.Copy) bool { return c.TakenOver && strings.Contains(c.Error, "took over this site") })
 	p.w.siteAlarm(alarms.SiteTakenOver, "may run twice")
 	p.ok(c.client.RevokeSite(ctx, "north", console.SiteOrder{}))
 	says(t, "revoked", send("", 0), console.CodeRefused, "revoked or replaced")

@@ -149,7 +149,7 @@ input(type="imptcp" port="%[3]s" address="127.0.0.1" ruleset="write")
 			t.Fatalf("%s: %v", security, err)
 		}
 		got := eventually(t, filepath.Join(dir, "log"), l.From)
-		has(t, got, `25 `+l.From+` pollux [alarm@32473 event="raised"`, `guest="ehr"`, "To do: look at host a")
+		has(t, got, `25 `+l.From+` pollux [alarm@32473 event="raised"`, `guest="ehr"`, "Action: look at host a")
 		for line := range strings.Lines(got) {
 			if !strings.HasPrefix(line, "25 w-") {
 				t.Errorf("the log has the line %q", line)

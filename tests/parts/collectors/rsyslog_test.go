@@ -101,7 +101,7 @@ func TestRsyslog(t *testing.T) {
 	add := []string{"alert", "add", "collector", "--replace", "--ca", in("cert.pem")}
 	shown := []string{"--certificate", in("cert.pem"), "--key-file", in("key.pem")}
 	says("receives the events", true, slices.Concat(add, shown, []string{"repository", "--format", "atna", "--server", atna})...)
-	says("has reached repository", true, "alert", "test", "repository")
+	says("reached repository", true, "alert", "test", "repository")
 	// The server turns this one away after the handshake, and so nothing counts as sent.
 	says("receives the events", true, slices.Concat(add, []string{"siem", "--server", lines})...)
 	says("--certificate", true, "alert", "list")

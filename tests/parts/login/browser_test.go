@@ -184,7 +184,7 @@ func TestLoginInABrowser(t *testing.T) {
 	guesser := s.browser()
 	until(t, "whoever guesses has to wait", func() bool {
 		_, answer := s.form(guesser, "/login", url.Values{"name": {"ada"}, "password": {"a guess of somebody's"}})
-		return regexp.MustCompile(`role="alert".*Too many attempts to log in .*again in`).MatchString(answer)
+		return regexp.MustCompile(`role="alert".*Too many attempts to log in .*retry in`).MatchString(answer)
 	})
 	q.fill("/login", "name", "ada", "password", second, "code", q.code())
 	q.is(fmt.Sprintf("location.pathname + location.search === %q", here))

@@ -281,7 +281,7 @@ func TestRefusals(t *testing.T) {
 		"BitLocker":          {overwritten(3, "-FVE-FS-"), "partition 3 is encrypted with BitLocker.*manage-bde -off"},
 		"dynamic disk":       {phony{kind: "AF9B60A0-1431-4F62-BC68-3311714A69AD"}, "partition 3 belongs to a dynamic disk"},
 		"damaged volume":     {overwritten(11, "\xff\xff\xff"), "partition 3 is unreadable.*chkdsk"},
-		"damaged hive":       {phony{files: map[string]string{"Windows/System32/config/SYSTEM": "regf" + strings.Repeat("\x07", 9000)}}, `read Select in .*SYSTEM: hivexregedit fails`},
+		"damaged hive":       {phony{files: map[string]string{"Windows/System32/config/SYSTEM": "regf" + strings.Repeat("\x07", 9000)}}, `read Select in .*SYSTEM: hivexregedit failed`},
 		"no Windows":         {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows")) }}, "no Windows installation found on the disk"},
 		"32 bits":            {phony{processor: "x86"}, "is for x86"},
 		"Server 2008 R2":     {phony{build: "7601"}, "older than Windows 8"},
