@@ -284,7 +284,7 @@ func (p *Proposal) bridges(links []Link, w Wish) error {
 	}
 	if len(candidates) == 0 {
 		p.Config.Bridges = nil
-		p.Advice = append(p.Advice, "This host has no bridge with an uplink. A guest with a NIC needs one on each of its hosts: see \"A bridge for guests\" in installation.md. "+
+		p.Advice = append(p.Advice, "This host has no bridge with an uplink. A guest with a NIC needs one on each of its hosts: see \"Create a bridge for guests\" in installation.md. "+
 			"Then add to the configuration: [bridges], "+guestNetwork+" = \"br0\".")
 	}
 	return nil
