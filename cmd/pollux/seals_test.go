@@ -66,10 +66,10 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 		code int
 		want []string
 	}{
-		{[]string{"events", "verify", dir, "--keys", keys, "--for", "visit"}, 0, []string{"confirmed by a, b", "NOTE: a has begun its reports anew", "PROVEN with your keys"}},
+		{[]string{"events", "verify", dir, "--keys", keys, "--for", "visit"}, 0, []string{"confirmed by a, b", "NOTE: a has restarted its reports log", "PROVEN with your keys"}},
 		{[]string{"events", "verify", dir}, 0, []string{"only with its own keys", b.String()}},
 		{[]string{"events", "verify", dir, "--for", "another"}, 1, []string{"NOT PROVEN"}},
-		{[]string{"report", "--archive", dir, "--keys", keys, "-o", "json"}, 0, []string{`"unprotected_seconds": 3600`, `"protected_seconds": 10800`, "begun its reports anew"}},
+		{[]string{"report", "--archive", dir, "--keys", keys, "-o", "json"}, 0, []string{`"unprotected_seconds": 3600`, `"protected_seconds": 10800`, "restarted its reports log"}},
 		{[]string{"report", "--archive", dir, "--for", "another"}, 1, []string{"NOT PROVEN"}},
 	} {
 		var out bytes.Buffer

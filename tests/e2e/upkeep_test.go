@@ -75,7 +75,7 @@ func TestUpkeep(t *testing.T) {
 	if now.Mode != g.Mode || now.Term != g.Term || now.Spec.Disks[0].SizeBytes != 2*size {
 		t.Errorf("protection was lost, or the disk has not grown: %+v", now)
 	}
-	if out := run("disk", "check", dir); strings.Count(out, " whole") != 6 {
+	if out := run("disk", "check", dir); strings.Count(out, " intact") != 6 {
 		t.Errorf("the check says\n%s", out)
 	}
 
@@ -117,7 +117,7 @@ func TestUpkeep(t *testing.T) {
 	conn = connect(t, stage)
 	run("guest", "set", g.Name, "--cpus", "2")
 	run("guest", "set", g.Name, "--take-back", "--memory", "96M")
-	if out := run("guest", "show", g.Name); !strings.Contains(out, "started: memory 96 MiB instead of 128 MiB\n") {
+	if out := run("guest", "show", g.Name); !strings.Contains(out, "stop and start: memory 96 MiB instead of 128 MiB\n") {
 		t.Errorf("what waits:\n%s", out)
 	}
 	holds("while other hardware waits", "three")

@@ -57,7 +57,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 	waits := func(s *console.ClusterStatus) bool {
 		alarmed := false
 		for _, a := range s.Alarms {
-			alarmed = alarmed || strings.Contains(a, "guest g: ") && strings.Contains(a, "room")
+			alarmed = alarmed || strings.Contains(a, "guest g: ") && strings.Contains(a, "disk space")
 		}
 		return alarmed && len(s.Guests) == 1 && strings.Contains(s.Guests[0].Detail, "waiting for disk space")
 	}

@@ -69,8 +69,8 @@ func TestQualify(t *testing.T) {
 	got := shell(`guests() { cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' ' ' | grep -o '[q]ualify guest'; }
 pollux qualify --run-for 5m` + accept + `>/out 2>/dev/null & p=$!
 until guests >/dev/null || ! kill -0 $p; do sleep 1; done
-kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT DONE.*interrupted' /out`)
-	if !strings.HasPrefix(got, "code 13\n  NOT DONE") {
+kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT RUN.*interrupted' /out`)
+	if !strings.HasPrefix(got, "code 13\n  NOT RUN") {
 		t.Errorf("interrupted: %s", got)
 	}
 

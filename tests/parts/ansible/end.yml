@@ -12,8 +12,8 @@
         - {task: {name: g, kernel: /boot/other}, says: is chosen when a guest is made}
         - {task: {name: g, memory: "4096"}, says: give one with its unit}
         - {task: {name: g, state: stopped, token: "{{ lookup('env', 'VIEWER') }}"}, says: the role of vera is viewer}
-        - {task: {name: g, api: "{{ 'b@' ~ address_of_a }}"}, says: who answers is not b}
-        - {task: {name: g, ca_file: other-ca.crt}, says: who answers is not b of the cluster of ca_file}
+        - {task: {name: g, api: "{{ 'b@' ~ address_of_a }}"}, says: the server is not b}
+        - {task: {name: g, ca_file: other-ca.crt}, says: the server is not b of the cluster of ca_file}
     - pollux.cluster.info:
       register: cluster
     - name: Facts and inventory tell the same, and a note stays a text
