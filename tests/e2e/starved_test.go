@@ -105,7 +105,7 @@ func TestOutOfMemory(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if !strings.Contains(out, "a data-plane process has ended") || !strings.Contains(out, "OOM killer") {
+	if !strings.Contains(out, "a data-plane process has exited") || !strings.Contains(out, "OOM killer") {
 		t.Errorf("the event log does not say why:\n%s", out)
 	}
 }
