@@ -25,7 +25,7 @@ func TestEveryChangeHasADryRun(t *testing.T) {
 			"disk check", "disk create", "disk export", "disk import", "disk info", "disk resize"},
 	}
 	for _, c := range leaves((&program{}).rootCommand()) {
-		path := strings.TrimPrefix(c.CommandPath(), "pollux ")
+		path := commandKey(c)
 		line, known := lines[path]
 		args := strings.Fields(path + " " + line)
 		if c.Flag("dry-run") != nil {

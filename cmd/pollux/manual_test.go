@@ -121,7 +121,7 @@ func TestShownCommandsRun(t *testing.T) {
 		if err != nil || !s.whole {
 			continue
 		}
-		path := strings.TrimPrefix(c.CommandPath(), "pollux ")
+		path := commandKey(c)
 		if _, asks := commandLines[path]; !asks || slices.Contains(s.words, "--api") { // an address of an example is nobody to talk to
 			continue
 		}

@@ -38,7 +38,7 @@ func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
 	daemonOnly := []string{"cert confirm", "events keys", "fault report", "help", "site accept", "version"}
 	all := (&program{}).rootCommand()
 	for _, c := range leaves(all) {
-		path := strings.TrimPrefix(c.CommandPath(), "pollux ")
+		path := commandKey(c)
 		line, asks := commandLines[path]
 		decided := clusterWaits[path]+localWaits[path] != "" || slices.Contains(withoutNotice, path) || slices.Contains(daemonOnly, path)
 		if !decided && (!asks || c.Flag("wait") != nil) {

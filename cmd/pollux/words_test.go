@@ -176,7 +176,7 @@ func TestAnswersStayTexts(t *testing.T) {
 	d := newLiar(t)
 	seen := map[string]bool{}
 	for _, c := range leaves((&program{}).rootCommand()) {
-		path := strings.TrimPrefix(c.CommandPath(), "pollux ")
+		path := commandKey(c)
 		seen[path] = true
 		line, asks := commandLines[path]
 		if _, none := askNobody[path]; asks == none {

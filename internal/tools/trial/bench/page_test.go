@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/internal/tools/trial/plot"
+
+	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
 
 const (
@@ -27,18 +29,6 @@ var pageTables = map[string][]string{
 	"overhead":    {"P5", "P7", "P8"},
 }
 
-// replaced puts text between the two comments that a page has for it.
-func replaced(t *testing.T, page, name, text string) string {
-	t.Helper()
-	from, to := "<!-- "+name+": go test ./internal/tools/trial/bench -update writes it -->\n", "<!-- end of "+name+" -->\n"
-	before, rest, begins := strings.Cut(page, from)
-	_, after, ends := strings.Cut(rest, to)
-	if !begins || !ends {
-		t.Fatalf("%s has no place for the %s: %q and %q", pageFile, name, from, to)
-	}
-	return before + from + "\n" + text + "\n" + to + after
-}
-
 // The page about performance has its figures and charts from reports. With -update it gets them anew.
 func TestPageHasTheReportsFigures(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(reportsDir, "*.json"))
@@ -55,20 +45,8 @@ func TestPageHasTheReportsFigures(t *testing.T) {
 	}
 	newestOnly(reports)
 
-	page, err := os.ReadFile(pageFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := string(page)
 	for name, ids := range pageTables {
-		want = replaced(t, want, name, figures(reports, ids))
-	}
-	if *update {
-		if err := os.WriteFile(pageFile, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	} else if string(page) != want {
-		t.Errorf("%s does not have the figures of the reports (go test ./internal/tools/trial/bench -update writes them)", pageFile)
+		generated.Check(t, pageFile, name, figures(reports, ids), *update)
 	}
 
 	all := &Report{Machine: mostMeasured(reports)}
