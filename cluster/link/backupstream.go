@@ -20,6 +20,10 @@ const BackupStreams = "backup-streams"
 // BackupMemory is among them if it can tell the guest's memory there, too.
 const BackupMemory = "backup-memory"
 
+// BackupTracking is among them if it tracks changed blocks. It then sends each disk in ascending order, in whole
+// blocks of 64 KiB, and each block at most once.
+const BackupTracking = "backup-tracking"
+
 // StreamKind is what a message of a backup says of a disk.
 type StreamKind uint32
 

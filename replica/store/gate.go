@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,8 @@ type gate struct {
 	written [][]uint64    // chunks of each disk; nil: nobody wants to know
 	sizes   []int64       // of the disks when written began: what lies behind that is not noted
 	notes   []*note       // for a copy ahead
+
+	observers []*func(disk int, offset, n int64)
 
 	keep atomic.Pointer[func(disk int, offset, n int64) bool] // see FreezeNow; nil: nobody wants to know
 }
@@ -62,11 +65,28 @@ func (g *gate) leave(disk int, offset, n int64) {
 			g.written[disk][c/64] |= 1 << (c % 64)
 		}
 	}
+	for _, fn := range g.observers {
+		(*fn)(disk, offset, n)
+	}
 	for _, note := range g.notes {
 		note.mark(disk, offset, n)
 	}
 	if g.inside--; g.inside == 0 && g.closed {
 		close(g.empty)
+	}
+}
+
+// observe calls fn after each write, with g.mu held, until stop is called.
+func (g *gate) observe(fn func(disk int, offset, n int64)) (stop func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.observers = append(g.observers, &fn)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if i := slices.Index(g.observers, &fn); i >= 0 {
+			g.observers = slices.Delete(g.observers, i, i+1)
+		}
 	}
 }
 
