@@ -71,6 +71,8 @@ test)
 	need iasl acpica-tools
 	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
 	need swtpm swtpm
+	need mkfs.xfs xfsprogs
+	need mkfs.btrfs btrfs-progs
 	need nbdcopy libnbd-bin
 	need qemu-img qemu-utils
 	# The C library's headers come apart from the compiler.

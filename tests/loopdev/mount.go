@@ -1,0 +1,32 @@
+package loopdev
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// Mount returns the root of a new file system, such as xfs, which is gone after the test. Its path is short enough for sockets.
+func Mount(t testing.TB, kind string, bytes int64, mkfsArgs ...string) string {
+	t.Helper()
+	device := New(t, bytes, 512)
+	if out, err := exec.Command("/sbin/mkfs."+kind, append(mkfsArgs, "-q", device)...).CombinedOutput(); err != nil {
+		t.Fatalf("%v (run make setup): %s", err, out)
+	}
+	dir, err := os.MkdirTemp("", kind)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Remove(dir) })
+	if err := unix.Mount(device, dir, kind, 0, ""); err != nil {
+		t.Skipf("needs loop devices with %s: %v", kind, err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+			t.Errorf("unmount %s: %v", dir, err)
+		}
+	})
+	return dir
+}
