@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -24,6 +27,8 @@ type backups struct {
 	last  *link.Backup // that has begun, or was refused; nil: there is none
 	// cancel ends the last one that has begun; nil: none has. Only whoever follows orders uses it.
 	cancel context.CancelCauseFunc
+
+	refreshing atomic.Bool // see refreshTracking
 }
 
 var errBackupStopped = errors.New("the backup was cancelled by a user")
@@ -135,7 +140,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 			case <-ctx.Done():
 			}
 		}()
-		to, note := targets(o, files, func() (pact.Epoch, error) { return p.awaitUpToDate(ctx) })
+		to, options, note := targets(o, files, func() (pact.Epoch, error) { return p.awaitUpToDate(ctx) })
 		// A daemon that does not read must not keep the process from its end.
 		defer context.AfterFunc(ctx, func() {
 			for _, f := range files {
@@ -148,9 +153,11 @@ func (p *process) backUp(o link.Order, f *os.File) {
 		if o.Stream && o.MemoryRoom > 0 {
 			copyAll = (&snapshot{p: p, memory: link.MemoryStream{Conn: f}, room: o.MemoryRoom, alone: o.Alone}).take
 		}
-		err := copyAll(ctx, to, func(done, all int64) {
+		options.Progress = func(done, all int64) {
 			p.backups.set(func(b *link.Backup) { b.Bytes, b.Of = done, all })
-		})
+		}
+		scanned, err := copyAll(ctx, to, options)
+		warnings := p.reportTracking(scanned)
 		if err != nil && errors.Is(context.Cause(ctx), errBackupStopped) {
 			err = errBackupStopped
 		}
@@ -159,14 +166,14 @@ func (p *process) backUp(o link.Order, f *os.File) {
 				err = errors.Join(err, f.Close())
 			}
 		}
-		detail := map[string]any{"path": o.Path}
+		detail := map[string]any{"path": o.Path, "read_bytes": scanned.ReadBytes}
 		if err != nil {
 			detail["error"] = err.Error()
 			p.log.Warn("no backup", zap.String("path", o.Path), zap.Error(err))
 		}
 		p.events.Note(audit.GuestBackup, detail)
 		p.backups.set(func(b *link.Backup) {
-			if b.Done, b.Note = true, note(); err != nil {
+			if b.Done, b.Note = true, strings.TrimSpace(note()+"\n"+strings.Join(warnings, "\n")); err != nil {
 				b.Error = err.Error()
 			}
 		})
@@ -188,32 +195,10 @@ func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
 	return epoch, err
 }
 
-// upToDateDisk makes a backup include every write that was acknowledged before the daemon answered link.StreamNear.
-// The daemon dates the backup by that answer.
-type upToDateDisk struct {
-	link.NearDisk
-	prepare func() error // runs before the backup is dated; may be nil
-	await   func() (pact.Epoch, error)
-}
-
-func (d upToDateDisk) Near() error {
-	if d.prepare != nil {
-		if err := d.prepare(); err != nil {
-			return err
-		}
-	}
-	if err := d.NearDisk.Near(); err != nil {
-		return err
-	}
-	epoch, err := d.await()
-	d.Epoch = uint64(epoch)
-	return err
-}
-
 var _ store.Dated = (*link.BackupDisk)(nil)
 
 // targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
-func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)) (to []store.Target, note func() string) {
+func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
 	to = make([]store.Target, len(files))
 	var disks []*link.BackupDisk
 	for i, f := range files {
@@ -222,17 +207,40 @@ func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)
 		case o.Stream:
 			d := &link.BackupDisk{Conn: f, Number: i}
 			to[i], disks = d, append(disks, d)
-			if o.Near {
-				to[i] = upToDateDisk{NearDisk: link.NearDisk{BackupDisk: d}, await: upToDate}
-			}
 		default:
 			to[i] = store.File{File: f}
 		}
 	}
-	return to, func() string {
-		if len(disks) == 0 {
-			return ""
-		}
-		return disks[len(disks)-1].Note
+	if len(disks) == 0 {
+		return to, options, func() string { return "" }
 	}
+	return to, streamOptions(o, disks[0], upToDate), func() string { return disks[len(disks)-1].Note }
+}
+
+// streamOptions connect a backup with the daemon. That dates it when it answers link.StreamNear, so it must include every
+// write that was acknowledged before.
+func streamOptions(o link.Order, first *link.BackupDisk, upToDate func() (pact.Epoch, error)) (options store.BackupOptions) {
+	if o.Near {
+		options.Before = func() error {
+			if err := first.Near(); err != nil {
+				return err
+			}
+			epoch, err := upToDate()
+			first.Epoch = uint64(epoch)
+			return err
+		}
+	}
+	if o.StreamOptions == nil {
+		return options
+	}
+	if options.After, options.ReserveBytes = first.Past, o.StreamOptions.ReserveBytes; o.StreamOptions.Track {
+		options.Baseline = func(number int) (cbt.Baseline, error) {
+			disk := link.BackupDisk{Conn: first.Conn, Number: number}
+			if name, err := disk.Baseline(); name == "" {
+				return nil, err
+			}
+			return func(segment int64, into *cbt.Sums) error { return disk.Sums(segment, into[:]) }, nil
+		}
+	}
+	return options
 }

@@ -39,24 +39,26 @@ type snapshot struct {
 }
 
 // take is store.Store.Backup with the memory.
-func (s *snapshot) take(ctx context.Context, to []store.Target, tell func(done, all int64)) error {
-	s.ctx, s.tell = ctx, tell
+func (s *snapshot) take(ctx context.Context, to []store.Target, o store.BackupOptions) (scanned store.Scanned, err error) {
+	s.ctx, s.tell, o.Frozen = ctx, o.Progress, s
 	fixed, err := s.p.store.FixedStamps(ctx.Err)
 	if err != nil {
-		return err
+		return scanned, err
 	}
 	s.header.Moment = suspend.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
-	for i, t := range to {
-		if d, dated := t.(upToDateDisk); dated && !s.alone {
-			d.prepare = s.awaitOtherFork // an export can take hours, and the snapshot must be dated after it
-			to[i] = d
+	if date := o.Before; date != nil && !s.alone {
+		o.Before = func() error { // an export can take hours, and the snapshot must be dated after it
+			if err := s.awaitOtherFork(); err != nil {
+				return err
+			}
+			return date()
 		}
 	}
-	err = s.p.store.BackupAt(ctx, s, to, tell)
+	scanned, err = s.p.store.Backup(ctx, to, o)
 	if errors.Is(s.close(), fork.ErrNoRoom) {
-		return errSnapshotRoom
+		err = errSnapshotRoom
 	}
-	return err
+	return scanned, err
 }
 
 // awaitOtherFork waits for the end of a drill or an export.

@@ -32,7 +32,7 @@ func (p *process) hello() []link.Message {
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
 	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
-	all = append(all, link.BackupMemory, link.OrderPlug)
+	all = append(all, link.BackupMemory, link.BackupTracking, link.OrderPlug)
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
@@ -70,6 +70,8 @@ func (p *process) take(m link.Message) {
 		p.orderAhead(m.Order.Ahead)
 	case m.Order != nil && m.Order.Kind == link.OrderAnnounce:
 		p.roles.AnnounceAgain()
+	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
+		p.refreshTracking()
 	case m.Order != nil && m.Order.Kind == link.OrderThaw: // what it belongs to is in the event log
 		p.thaw.limit(time.Duration(m.Order.ThawSeconds * float64(time.Second)))
 		p.change("")

@@ -52,6 +52,7 @@ func (d *Daemon) calls() []call {
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
 		{restores.Call, everyMember, d.guests.DiskJobs.Answer},
+		{restores.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
 		{notary.HeadsCall, everyMember, d.notary.AnswerHeads},
 		{notary.RecordsCall, everyMember, d.notary.AnswerRecords},
 		{notary.ConfirmCall, everyMember, d.notary.AnswerConfirm},

@@ -31,6 +31,9 @@ var asked = map[string]string{
 	"survey":   "host witness",
 	"clock":    "host witness",
 	"gauge":    "host", // to measure a replication link
+
+	"refresh-tracking": "host",
+
 	"contacts": "host witness",
 	"renew":    "host witness", // a certificate, for whoever asks and nobody else
 	"propose":  "host witness", // a log entry; consensus judges by who has signed it

@@ -13,7 +13,7 @@ const OrderBackupStop = "backup-stop"
 type Backup struct {
 	Path  string `json:"path"` // their directory
 	Done  bool   `json:"done"`
-	Bytes int64  `json:"bytes,omitempty"` // that have been gone through, of Of: of the disks, holes included
+	Bytes int64  `json:"bytes,omitempty"` // that have been copied, of the Of that must be read
 	Of    int64  `json:"of,omitempty"`
 	Error string `json:"error,omitempty"` // why there is none
 	// Turn counts the backups that the process was ordered to make, this one included: two may have the same directory.

@@ -12,7 +12,7 @@ import (
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
 // gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd and StreamNear.
+// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd, StreamNear, StreamBaseline and StreamSums.
 
 // BackupStreams is among the orders that a process follows if it takes a connection for a backup.
 const BackupStreams = "backup-streams"
@@ -32,10 +32,14 @@ const (
 	StreamData                        // the data from Offset on
 	StreamZeros                       // Bytes from Offset on are zeros
 	StreamEnd                         // that was all, as of the time Offset (Unix, in seconds; 0: unknown) and the epoch Bytes. The answer comes when it is durable
-	StreamNear                        // all disks have been told once, and the process waits for an answer. Only after an order with Near
+	StreamNear                        // the point in time is next, and the process waits for an answer. Only after an order with Near
 	// These come only after an order with MemoryRoom, and before the first StreamEnd.
 	StreamMoment // the moment has just been. Bytes is for how many nanoseconds the guest has stood still for it
 	StreamMemory // the next bytes of the image of the guest's memory
+	// These come only after an order with StreamOptions.
+	StreamBaseline // which image does the disk's backup build on?
+	StreamSums     // what are its checksums for the segment Offset? They follow the answer
+	StreamPast     // the point in time has passed, and includes the epoch Bytes
 )
 
 // StreamMax is how many bytes of data a message has at most.
@@ -93,8 +97,8 @@ func (d *BackupDisk) send(kind StreamKind, off, bytes int64, data []byte) error 
 // Truncate says how large the disk is.
 func (d *BackupDisk) Truncate(size int64) error { return d.send(StreamSize, 0, size, nil) }
 
-// Data says what the disk holds from off on. The last word counts.
-func (d *BackupDisk) Data(data []byte, off int64, _ bool) error {
+// Data says what the disk holds from off on.
+func (d *BackupDisk) Data(data []byte, off int64) error {
 	return d.sendData(StreamData, data, off)
 }
 
@@ -123,11 +127,8 @@ func (d *BackupDisk) Sync() (err error) {
 	return err
 }
 
-// NearDisk is a BackupDisk of an order with Near.
-type NearDisk struct{ *BackupDisk }
-
-// Near says that little is left to be copied, and waits until the daemon is ready for the moment of the backup.
-func (d NearDisk) Near() (err error) {
+// Near waits until the daemon is ready for the backup's point in time.
+func (d *BackupDisk) Near() (err error) {
 	if err = d.send(StreamNear, 0, 0, nil); err == nil {
 		_, err = d.answer()
 	}

@@ -112,6 +112,8 @@ type Order struct {
 	MemoryRoom int64 `json:"memory_room,omitempty"`
 	// Alone, with MemoryRoom, says that the guest runs in this process, and may stand still. One that is taken over meanwhile is not made to.
 	Alone bool `json:"alone,omitempty"`
+	// StreamOptions belong to a backup order with Near.
+	StreamOptions *StreamOptions `json:"stream_options,omitempty"`
 }
 
 // Hello introduces a process.

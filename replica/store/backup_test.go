@@ -8,13 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // files are those of a backup as it takes them.
@@ -48,7 +47,7 @@ func twoDisks(t *testing.T, size int64) (cfg Config, to []*os.File) {
 // A guest writes numbers in their order, each to some place on one of two disks, and makes some places zero. A backup that is made meanwhile
 // holds all up to one of them, and nothing of what came later.
 func TestBackupIsOfOneMoment(t *testing.T) {
-	const size, places = 24<<20 + 512, 60 // so few that the backup ends, however quick the guest is
+	const size, places = 24<<20 + 512, 60
 	cfg, to := twoDisks(t, size)
 	s := open(t, cfg)
 	if err := takeOver(s, 5, 0); err != nil {
@@ -93,7 +92,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 	}()
 	<-going
 	var told int64
-	err := s.Backup(t.Context(), files(to...), func(done, all int64) { told = done * 100 / all })
+	_, err := s.Backup(t.Context(), files(to...), BackupOptions{Progress: func(done, all int64) { told = done * 100 / all }})
 	close(stop)
 	<-stopped
 	if err != nil {
@@ -130,7 +129,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 	if err := errors.Join(unix.Fstat(int(to[0].Fd()), &a), unix.Stat(cfg.Disks[0].Path, &b)); err != nil || a.Size != size {
 		t.Errorf("%d bytes, %v", a.Size, err)
 	}
-	if a.Blocks > b.Blocks+b.Blocks/2+2*places*chunkBytes/512 {
+	if a.Blocks > b.Blocks+b.Blocks/2+2*places*holeBytes/512 {
 		t.Errorf("a sparse disk of %d sectors has a backup of %d", b.Blocks, a.Blocks)
 	}
 }
@@ -147,16 +146,12 @@ func TestBackupHasTheLastWrites(t *testing.T) {
 		}
 	}
 	write("gone", 0)
-	s.gate.follow(sizesOf(s.Disks()))
-	defer s.gate.forget()
-	b := s.newBackup(t.Context(), s.Disks(), files(to...), sizesOf(s.Disks()))
-	if err := b.everything(nil); err != nil {
+	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{Before: func() error {
+		write(string(make([]byte, cbt.BlockBytes)), 0)
+		write("last", diskBytes-4)
+		return nil
+	}}); err != nil {
 		t.Fatal(err)
-	}
-	write(string(make([]byte, chunkBytes)), 0)
-	write("last", diskBytes-4)
-	if more, err := b.last(nil); err != nil || more != nil {
-		t.Fatal(more, err)
 	}
 	for at, want := range map[int64]string{0: "\x00\x00\x00\x00", diskBytes - 4: "last"} {
 		got := make([]byte, 4)
@@ -173,105 +168,73 @@ func TestBackupsThatFail(t *testing.T) {
 	if err := s.BeginResync(5); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Backup(t.Context(), files(to...), nil); !errors.Is(err, ErrNotWhole) {
+	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrNotWhole) {
 		t.Errorf("a copy that is being filled: %v", err)
 	}
 	commit(t, s, 1, false, 0, "")
 	if err := takeOver(s, 6, 1); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Backup(t.Context(), files(to...), func(int64, int64) {
-		if err := s.Backup(t.Context(), files(to...), nil); !errors.Is(err, ErrBackupRuns) {
+	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{Progress: func(int64, int64) {
+		if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrBackupRuns) {
 			t.Errorf("two at once: %v", err)
 		}
-	}); err != nil {
+	}}); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := s.Backup(ctx, files(to...), nil); !errors.Is(err, context.Canceled) {
+	if _, err := s.Backup(ctx, files(to...), BackupOptions{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("an order that was withdrawn: %v", err)
 	}
 	closed, err := os.Open(os.DevNull)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Backup(t.Context(), files(closed, nil), nil); err == nil || !strings.Contains(err.Error(), "disk 0") {
+	if _, err := s.Backup(t.Context(), files(closed, nil), BackupOptions{}); err == nil || !strings.Contains(err.Error(), "disk 0") {
 		t.Errorf("a file that takes nothing: %v", err)
 	}
 	closed.Close()
-
-	// A write that hangs on one disk keeps the other's waiting for a moment at most.
-	if err := s.Disks()[0].Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: 3600}); err != nil {
-		t.Fatal(err)
-	}
-	if !s.gate.follow(sizesOf(s.Disks())) {
-		t.Fatal("a backup that has failed is still under way")
-	}
-	defer s.gate.forget()
-	hung := make(chan error, 1)
-	go func() {
-		_, err := s.Disks()[0].WriteAt([]byte("x"), 0)
-		hung <- err
-	}()
-	for s.gate.count() == 0 {
-		unix.Nanosleep(&unix.Timespec{Nsec: 1e6}, nil)
-	}
-	b := s.newBackup(t.Context(), s.Disks(), files(to...), sizesOf(s.Disks()))
-	todo := []chunk{{1, 0}}
-	if more, err := b.last(todo); !errors.Is(err, errLate) || !slices.Equal(more, todo) {
-		t.Errorf("a disk that hangs: %v, and %v is to be copied yet", err, more)
-	}
-	if _, err := s.Disks()[1].WriteAt([]byte("x"), 0); err != nil {
-		t.Error(err)
-	}
-	if err := s.Disks()[0].Inject(link.DiskFault{Kind: link.DiskUnreadable, Seconds: 1e-9}); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-hung; err != nil {
-		t.Error(err)
-	}
-	for s.Disks()[0].fault.Load() != nil { // it ends in its own time
-		runtime.Gosched()
-	}
-	if more, err := b.last(todo); err != nil || more != nil {
-		t.Errorf("the disk answers again: %v, and %v is to be copied yet", err, more)
-	}
-	got := make([]byte, 1)
-	if _, err := to[0].ReadAt(got, 0); err != nil || got[0] != 'x' {
-		t.Errorf("the backup lacks what was written last: %q, %v", got, err)
-	}
 }
 
-// A backup goes on after a moment in which a disk was too slow, and for as long as there is less to copy each time. It does not for ever.
-func TestRoundsOfABackup(t *testing.T) {
-	var r rounds
-	for range 3 {
-		for range backupRounds - 1 {
-			if err := r.end(8, 8, nil); err != nil {
-				t.Fatalf("given up too early: %v", err)
-			}
+// A write that hangs on one disk delays the other's for a moment at most. The backup tries again, but not for ever.
+func TestBackupWhileAWriteHangs(t *testing.T) {
+	t.Parallel()
+	for _, recovers := range []bool{true, false} {
+		cfg, to := twoDisks(t, diskBytes)
+		s := open(t, cfg)
+		hung, done := s.Disks()[0], make(chan error, 1)
+		hung.beginWrite(0, 1)
+		go func() {
+			_, err := s.Backup(t.Context(), files(to...), BackupOptions{})
+			done <- err
+		}()
+		for !s.gate.isClosed() && len(done) == 0 {
+			runtime.Gosched()
 		}
-		if err := r.end(8, 7, nil); err != nil {
+		if _, err := s.Disks()[1].WriteAt([]byte("y"), 0); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for range backupRounds - 1 {
-		if err := r.end(8, 0, errLate); err != nil {
-			t.Fatalf("a disk was slow for a moment, and the backup is lost: %v", err)
+		if !recovers {
+			if err := <-done; !errors.Is(err, errLate) {
+				t.Errorf("a disk that never responds: %v", err)
+			}
+			continue
 		}
-	}
-	if err := r.end(8, 0, errLate); !errors.Is(err, errLate) {
-		t.Errorf("a disk that never answers: %v", err)
-	}
-	if err := r.end(8, 8, nil); !errors.Is(err, ErrTooBusy) {
-		t.Errorf("a guest that writes too much: %v", err)
+		_, err := hung.File.WriteAt([]byte("x"), 0)
+		hung.endWrite(0, 1)
+		if err := errors.Join(err, <-done); err != nil {
+			t.Fatal(err)
+		}
+		got := make([]byte, 1)
+		if _, err := to[0].ReadAt(got, 0); err != nil || got[0] != 'x' {
+			t.Errorf("the backup lacks the last write: %q, %v", got, err)
+		}
 	}
 }
 
-// count is how many writes are under way.
-func (g *gate) count() int {
+func (g *gate) isClosed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.inside
+	return g.closed
 }

@@ -13,9 +13,9 @@ type datedFile struct {
 	asOf, lastData time.Time
 }
 
-func (f *datedFile) Data(data []byte, off int64, fresh bool) error {
+func (f *datedFile) Data(data []byte, off int64) error {
 	f.lastData = time.Now()
-	return f.File.Data(data, off, fresh)
+	return f.File.Data(data, off)
 }
 
 func (f *datedFile) AsOf(t time.Time) { f.asOf = t }
@@ -41,7 +41,10 @@ func TestBackupOfDisksThatLag(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		f, done := &datedFile{File: File{to[0]}}, make(chan error, 1)
-		go func() { done <- s.Backup(ctx, []Target{f, nil}, nil) }()
+		go func() {
+			_, err := s.Backup(ctx, []Target{f, nil}, BackupOptions{})
+			done <- err
+		}()
 		for len(s.w.queue) < 2 && len(done) == 0 { // the epoch, and the backup behind it
 			time.Sleep(time.Millisecond)
 		}

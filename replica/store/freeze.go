@@ -1,7 +1,6 @@
 package store
 
 import (
-	"context"
 	"io"
 	"sync"
 
@@ -35,31 +34,6 @@ type Frozen interface {
 	Thaw() error
 }
 
-// BackupAt is Backup as of the moment of f. That comes when nearly all is copied, so that f has little to keep however large the disks are.
-func (s *Store) BackupAt(ctx context.Context, f Frozen, to []Target, tell func(done, all int64)) error {
-	return s.backUp(ctx, to, tell, func(b *backup, todo []chunk) ([]chunk, error) {
-		if err := f.Freeze(); err != nil {
-			return nil, err
-		}
-		if s.torn.Load() {
-			return nil, ErrNotWhole
-		}
-		for _, c := range append(todo, s.gate.take()...) {
-			if b.to[c.disk] == nil {
-				continue
-			}
-			data := b.chunk(c)
-			if err := f.ReadDisk(c.disk, data, c.offset); err != nil {
-				return nil, err
-			}
-			if err := b.put(c, data, false); err != nil {
-				return nil, err
-			}
-		}
-		return nil, f.Thaw()
-	})
-}
-
 // Readers read the disks as they are at each moment, as far as they reach now.
 func (s *Store) Readers() (all []*io.SectionReader) {
 	for _, d := range s.Disks() {
@@ -70,9 +44,23 @@ func (s *Store) Readers() (all []*io.SectionReader) {
 
 // tellKeeper comes before writes are applied.
 func (w *worker) tellKeeper(writes []checkpoint.DiskWrite) {
+	for i := range writes { // here, unlike in the write itself, later epochs can be journalled meanwhile
+		if d := w.openDisk(int(writes[i].Disk)); d != nil {
+			d.backup.Load().beforeWrite(writes[i].Offset, writes[i].Len(), w.pause)
+		}
+	}
 	for i := 0; w.keep != nil && i < len(writes); i++ {
 		if !w.keep(int(writes[i].Disk), writes[i].Offset, writes[i].Len()) {
 			w.keep = nil
 		}
 	}
+}
+
+// openDisk returns the Disk behind one of the worker's files, or nil.
+func (w *worker) openDisk(number int) (d *Disk) {
+	if number < len(w.disks) {
+		watched, _ := w.disks[number].(Watched)
+		d, _ = watched.file.(*Disk)
+	}
+	return d
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 	"testing"
+
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // busyGuest writes around the moment that it chooses, and keeps what it overwrites afterwards.
@@ -21,15 +23,15 @@ func (g *busyGuest) write(text string, at int64) {
 
 func (g *busyGuest) Freeze() error {
 	g.write("before", 0)
-	g.write("before", chunkBytes)
+	g.write("before", cbt.BlockBytes)
 	g.s.FreezeNow(func(disk int, at, n int64) bool {
 		g.kept[at] = make([]byte, n)
 		_, err := g.s.Disks()[disk].ReadAt(g.kept[at], at)
 		return err == nil
 	})
 	g.write("later!", 0)
-	g.write("later!", 2*chunkBytes)
-	return g.s.Disks()[0].Zero(chunkBytes, 512, false)
+	g.write("later!", 2*cbt.BlockBytes)
+	return g.s.Disks()[0].Zero(cbt.BlockBytes, 512, false)
 }
 
 func (g *busyGuest) ReadDisk(disk int, p []byte, at int64) error {
@@ -39,7 +41,7 @@ func (g *busyGuest) ReadDisk(disk int, p []byte, at int64) error {
 }
 
 func (g *busyGuest) Thaw() error {
-	g.write("at last", 3*chunkBytes)
+	g.write("at last", 3*cbt.BlockBytes)
 	return nil
 }
 
@@ -49,14 +51,14 @@ func TestABackupAtAMomentThatAnotherKeeps(t *testing.T) {
 	if err := takeOver(g.s, 5, 0); err != nil {
 		t.Fatal(err)
 	}
-	g.write("early", 3*chunkBytes)
-	if err := g.s.BackupAt(t.Context(), g, files(to...), nil); err != nil {
+	g.write("early", 3*cbt.BlockBytes)
+	if _, err := g.s.Backup(t.Context(), files(to...), BackupOptions{Frozen: g}); err != nil {
 		t.Fatal(err)
 	}
 	want := make([]byte, 1<<20)
 	copy(want, "before")
-	copy(want[chunkBytes:], "before")
-	copy(want[3*chunkBytes:], "early")
+	copy(want[cbt.BlockBytes:], "before")
+	copy(want[3*cbt.BlockBytes:], "early")
 	if got, err := os.ReadFile(to[0].Name()); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the backup has %q, %v", bytes.ReplaceAll(got, []byte{0}, nil), err)
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
@@ -22,7 +23,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 	if _, err := s.Mark(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
-	s.gate.follow(sizesOf(s.Disks())) // as a backup does
+	pass := s.Disks()[0].tracker.NewPass(s.Disks()[0], false) // as a backup does
 	if !s.Growable() {
 		t.Fatal("a file can't grow")
 	}
@@ -35,7 +36,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 	if _, err := s.Mark(); err != nil { // waits for the worker
 		t.Fatal(err)
 	}
-	if all := s.gate.take(); len(all) != 0 {
+	if all := slices.Collect(pass.Written().All()); len(all) != 0 {
 		t.Errorf("a backup of the smaller disk hears of %v", all)
 	}
 	if err := s.Close(); err != nil {

@@ -8,13 +8,6 @@ import (
 	"testing"
 )
 
-type waiting struct {
-	File
-	near func()
-}
-
-func (w waiting) Near() error { w.near(); return nil }
-
 // What a guest writes while its file systems are being frozen is in the backup, also where the replica's disk is behind.
 func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
 	s := open(t, config(t.TempDir()))
@@ -26,7 +19,8 @@ func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
 	var over atomic.Bool
 	defer over.Store(true)
 	to := make([]Target, len(s.Disks()))
-	to[0] = waiting{File{f}, func() {
+	to[0] = File{f}
+	before := func() error {
 		busy := make(chan struct{})
 		s.w.submit(func() error { // the disk is slow until somebody waits behind the epoch
 			close(busy)
@@ -37,8 +31,9 @@ func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
 		})
 		<-busy
 		commit(t, s, 1, false, 4096, "flushed")
-	}}
-	if err := s.Backup(t.Context(), to, nil); err != nil {
+		return nil
+	}
+	if _, err := s.Backup(t.Context(), to, BackupOptions{Before: before}); err != nil {
 		t.Fatal(err)
 	}
 	got := make([]byte, len("flushed"))

@@ -35,7 +35,7 @@ func TestADiskComesAndGoes(t *testing.T) {
 	if _, err := s.Attach(newFile(t, cfg, "an image"), diskBytes, 3); err == nil {
 		t.Fatal("a file with data passes for a copy of an empty disk")
 	}
-	s.gate.follow(sizesOf(s.Disks())) // as a backup does
+	defer s.Disks()[0].tracker.NewPass(s.Disks()[0], false).Close() // as a backup does
 	d, err := s.Attach(newFile(t, cfg, ""), diskBytes, 3)
 	if err != nil || len(s.Sizes()) != 1 {
 		t.Fatalf("attached, and not counted: %v, %v", s.Sizes(), err)

@@ -86,6 +86,9 @@ type Store struct {
 	taken atomic.Bool           // a replica or a primary has the disks, or has had them: no copy ahead may write
 	ahead atomic.Pointer[Ahead] // the newest one
 
+	copying   atomic.Bool               // a backup is in progress
+	promoting atomic.Pointer[time.Time] // since when a failover waits for the disks
+
 	w     *worker
 	watch Watch
 
@@ -112,7 +115,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		list := append(s.all(), disk)
 		s.open.Store(&list)
 		s.Count(len(list))
-		if d.Whole && !d.ReadOnly && disk.device == nil {
+		if d.Whole && !d.ReadOnly && disk.device == nil && !disk.allocated() {
 			_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other
 		}
 		files = append(files, s.watch.File(disk))
@@ -131,6 +134,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		if err := s.openRecord(cfg, doubt); err != nil {
 			return nil, err
 		}
+		s.openTracking()
 		if j, err = s.openJournal(cfg, files); err != nil {
 			return nil, err
 		}
@@ -375,6 +379,7 @@ func (s *Store) MarkOutdated(term pact.Term) error {
 // Hurry makes the disks durable as soon as the epochs under way are on them: Flush, which is about to come, then has less
 // to wait for. It returns at once.
 func (s *Store) Hurry() {
+	s.promoting.Store(new(time.Now()))
 	select {
 	case s.w.kick <- struct{}{}:
 	default:
@@ -384,6 +389,7 @@ func (s *Store) Hurry() {
 // Flush makes the journal durable, brings the disks up to it and empties it. When it returns the
 // machine may write to the disks.
 func (s *Store) Flush() error {
+	defer s.promoting.Store(nil)
 	s.w.setDirect(false)
 	s.own.Store(true)
 	s.taken.Store(true)
@@ -485,6 +491,7 @@ func (s *Store) Close() error {
 		s.w.stop()
 		if err == nil {
 			err = s.closeRecord()
+			s.closeTracking()
 		}
 		s.err = errors.Join(err, s.closeFiles())
 	})

@@ -56,6 +56,7 @@ func (d *Desk) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error
 	if err != nil {
 		return nil, err
 	}
+	c.track = !o.Raw
 	set, hasSpace, err := d.openTarget(ctx, o, c.began)
 	if err == nil {
 		err = c.start(set, o.Directory, nil)
@@ -64,7 +65,9 @@ func (d *Desk) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error
 		return nil, err
 	}
 	return func(ctx context.Context) (r BackupResult, err error) {
-		err = c.receive(ctx, hasSpace)
+		if err = c.receive(ctx, hasSpace); err == nil && c.track {
+			d.RefreshTracking(o.Guest)
+		}
 		r.Capture = c.Capture
 		r.Number, r.Bytes = set.Made()
 		return r, err
@@ -185,7 +188,7 @@ func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupRe
 	}
 	defer j.watch(ctx, hasSpace)()
 	return tasks.UnlessHung(ctx, func() (BackupResult, error) {
-		err := from.copyTo(ctx, j, set)
+		err := d.copyTracked(ctx, j, from, set)
 		number, bytes := set.Made()
 		return BackupResult{Capture: from.Description.Capture, Number: number, Bytes: bytes, Stopped: true}, err
 	})

@@ -17,13 +17,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 // capture is a copy of a running guest's disks in progress, for a backup, a snapshot or a clone.
 //
-// It is dated just before its last changes are copied, and kept only if a quorum afterwards confirms that this host's
+// It is dated just before its point in time, and kept only if a quorum afterwards confirms that this host's
 // copy was current in between and that the guest's disks are still the same. Otherwise it could lack acknowledged writes.
 type capture struct {
 	d       *Desk
@@ -32,6 +33,7 @@ type capture struct {
 	conn    *os.File
 	set     *backups.Set
 	freeze  *freeze // nil: file systems are left alone
+	track   bool    // use changed block tracking
 
 	began, dated pact.Assignment // when the copy began, and at Time
 	restorepoint.Capture
@@ -88,11 +90,13 @@ func sameDisks(a, b pact.Spec) bool {
 // start has the process stream its disks into a set, which belongs to the capture from now on. m may be nil.
 func (c *capture) start(set *backups.Set, dir string, m *memory) (err error) {
 	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
+	space, _ := RoomIn(c.d.p.Config.StateDir) // no reserve if it is unknown
+	options := link.StreamOptions{Track: c.track, ReserveBytes: hostinfo.Spared(space.TotalBytes)}
 	if names := keeper.Series(c.began.Guest, c.began.Spec); m != nil {
 		set.Memory = m
-		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, m.room, c.began.Mode != pact.Protected)
+		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, options, m.room, c.began.Mode != pact.Protected)
 	} else {
-		c.job, c.conn, err = c.process.Stream(dir, names)
+		c.job, c.conn, err = c.process.Stream(dir, names, options)
 	}
 	if err != nil {
 		return errors.Join(err, set.Close())
@@ -100,7 +104,7 @@ func (c *capture) start(set *backups.Set, dir string, m *memory) (err error) {
 	return nil
 }
 
-// date is called when little is left to copy. The process then includes everything acknowledged until now.
+// date is called just before the point in time. The process then includes everything acknowledged until now.
 func (c *capture) date() {
 	if !c.Time.IsZero() {
 		return
@@ -156,7 +160,7 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 			return nil
 		}
 		checked = time.Now()
-		if a, _ := c.d.p.Node.Guest(c.began.Guest); a.Runs() && c.set.Confirm != nil {
+		if a, _ := c.d.p.Node.Guest(c.began.Guest); a.Runs() {
 			return cmp.Or(c.checkDisks(a), check()) // rather than hours later
 		}
 		return nil

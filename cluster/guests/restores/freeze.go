@@ -14,7 +14,7 @@ const (
 	agentTime   = 20 * time.Second
 )
 
-// freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the end of the copy.
+// freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the start of the copy.
 // A nil freeze does nothing.
 type freeze struct {
 	d               *Desk

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // Receive writes a backup of which a guest's process tells (link.BackupDisk), until it has nothing more to say. It has ended then, or the backup is whole,
@@ -42,6 +43,10 @@ func Receive(set *Set, conn *os.File) error {
 				set.Near()
 			}
 			err = r.Answer("", nil)
+		case link.StreamBaseline, link.StreamSums:
+			err = set.answerBaseline(r, h)
+		case link.StreamPast:
+			err = set.past(uint64(h.Bytes))
 		case link.StreamMoment, link.StreamMemory:
 			err = set.takeMemory(h, data)
 		case link.StreamEnd:
@@ -60,19 +65,40 @@ func Receive(set *Set, conn *os.File) error {
 
 // end handles the end of a disk in the stream.
 func (s *Set) end(h link.StreamHeader) (note string, err error) {
-	if h.Offset > 0 { // a process of an earlier version does not say
+	if h.Offset > 0 && s.about == "" { // a process of an earlier version does not say
 		s.date(time.Unix(h.Offset, 0))
 	}
+	if err := s.past(uint64(h.Bytes)); err != nil {
+		return "", err
+	}
+	return s.Finish(int(h.Disk))
+}
+
+// past handles any message which shows that the point in time has passed.
+func (s *Set) past(epoch uint64) error {
 	if s.Past != nil {
 		s.Past()
 	}
-	if confirm := s.Confirm; confirm != nil {
-		s.Confirm = nil
-		if err := confirm(uint64(h.Bytes)); err != nil {
-			return "", err
-		}
+	confirm := s.Confirm
+	if s.Confirm = nil; confirm == nil {
+		return nil
 	}
-	return s.Finish(int(h.Disk))
+	return confirm(epoch)
+}
+
+func (s *Set) answerBaseline(r *link.BackupReader, h link.StreamHeader) error {
+	name, baseline := s.baseline(int(h.Disk))
+	if h.Kind == link.StreamBaseline {
+		return r.Answer(name, nil)
+	}
+	if baseline == nil || h.Offset < 0 {
+		return ErrUnknown
+	}
+	sums := new(cbt.Sums)
+	if err := baseline(h.Offset, sums); err != nil {
+		return err
+	}
+	return r.AnswerSums(sums[:])
 }
 
 // Memory takes the image of a guest's memory, which is of the same moment as the disks.

@@ -343,13 +343,13 @@ func (f *fake) backUp(m link.Message) {
 	} else {
 		d := link.BackupDisk{Conn: m.File, Number: m.Order.Disk}
 		write := func() error {
-			return cmp.Or(d.Truncate(1<<20), d.Data([]byte(text), 0, true), d.Zeros(1<<16, 15<<16))
+			return cmp.Or(d.Truncate(1<<20), d.Data([]byte(text), 0), d.Zeros(1<<16, 15<<16))
 		}
 		if data, err := os.ReadFile(filepath.Join(filepath.Dir(m.Order.Path), backupHolds+f.cfg.Guest)); err == nil {
 			write = func() error {
 				err := d.Truncate(int64(len(data)))
 				for at := 0; at < len(data); at += 1 << 16 {
-					err = cmp.Or(err, d.Data(data[at:][:1<<16], int64(at), true))
+					err = cmp.Or(err, d.Data(data[at:][:1<<16], int64(at)))
 				}
 				return err
 			}
@@ -358,7 +358,7 @@ func (f *fake) backUp(m link.Message) {
 			write,
 			func() error {
 				if m.Order.Near {
-					return link.NearDisk{BackupDisk: &d}.Near()
+					return d.Near()
 				}
 				return nil
 			}, d.Sync,

@@ -21,7 +21,7 @@ func oneBackupAtATime(t *testing.T) {
 	}
 	names := []string{"g-disk0", "", "g-vars"}
 	order := func() (*BackupJob, error) {
-		job, conn, err := p.Stream(dir, names)
+		job, conn, err := p.Stream(dir, names, link.StreamOptions{})
 		if err == nil {
 			conn.Close()
 		}

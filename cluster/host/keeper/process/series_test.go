@@ -23,7 +23,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	}
 	order := func() error {
 		names := []string{"g-disk0", "", "g-vars"}
-		_, conn, err := p.Stream(dir, names)
+		_, conn, err := p.Stream(dir, names, link.StreamOptions{})
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		t.Errorf("two backups at once: %v", err)
 	}
 	for _, d := range disks {
-		if err := errors.Join(d.Truncate(3<<20), d.Data(make([]byte, 2<<20), 0, true), d.Data([]byte("data"), 2<<20, false)); err != nil {
+		if err := errors.Join(d.Truncate(3<<20), d.Data(make([]byte, 2<<20), 0), d.Data([]byte("data"), 2<<20)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,7 +100,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	err := disks[0].Truncate(1 << 20)
 	for range 100 { // the answer comes while the process still writes
 		if err == nil {
-			err = disks[0].Data(make([]byte, 1<<20), 1<<19, true)
+			err = disks[0].Data(make([]byte, 1<<20), 1<<19)
 		}
 	}
 	if err == nil || !strings.Contains(err.Error(), backups.ErrUnknown.Error()) {

@@ -16,16 +16,16 @@ var ErrNoSeries = errors.New("the guest's process runs an earlier version withou
 // Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backups.Receive). names say which disks;
 // "": that one is left out. path stands for the copy in the process's status and in its event. The process waits shortly before that moment
 // (link.StreamNear).
-func (p *Process) Stream(path string, names []string) (*BackupJob, *os.File, error) {
-	return p.stream(path, names, func(*link.Order) {})
+func (p *Process) Stream(path string, names []string, options link.StreamOptions) (*BackupJob, *os.File, error) {
+	return p.stream(path, names, func(o *link.Order) { o.StreamOptions = &options })
 }
 
 // StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are link.Order's MemoryRoom and Alone.
-func (p *Process) StreamWithMemory(path string, names []string, room int64, alone bool) (*BackupJob, *os.File, error) {
+func (p *Process) StreamWithMemory(path string, names []string, options link.StreamOptions, room int64, alone bool) (*BackupJob, *os.File, error) {
 	if !p.Follows(link.BackupMemory) { // until level 3
 		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
 	}
-	return p.stream(path, names, func(o *link.Order) { o.MemoryRoom, o.Alone = room, alone })
+	return p.stream(path, names, func(o *link.Order) { o.StreamOptions, o.MemoryRoom, o.Alone = &options, room, alone })
 }
 
 func (p *Process) stream(path string, names []string, complete func(*link.Order)) (job *BackupJob, conn *os.File, err error) {

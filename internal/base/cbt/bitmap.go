@@ -31,16 +31,33 @@ type Bitmap struct {
 	count    int64
 }
 
+// segment returns the words of a segment, which it creates if necessary.
+func (m *Bitmap) segment(n int64) *[SegmentBlocks / 64]uint64 {
+	words := m.segments[n]
+	if words == nil {
+		if words = new([SegmentBlocks / 64]uint64); m.segments == nil {
+			m.segments = map[int64]*[SegmentBlocks / 64]uint64{}
+		}
+		m.segments[n] = words
+	}
+	return words
+}
+
+// Union adds the blocks of another set.
+func (m *Bitmap) Union(other *Bitmap) {
+	for n, more := range other.segments {
+		words := m.segment(n)
+		for i, word := range more {
+			m.count += int64(bits.OnesCount64(word &^ words[i]))
+			words[i] |= word
+		}
+	}
+}
+
 // Add adds the blocks [first, end).
 func (m *Bitmap) Add(first, end int64) {
 	for first < end {
-		words := m.segments[first/SegmentBlocks]
-		if words == nil {
-			if words = new([SegmentBlocks / 64]uint64); m.segments == nil {
-				m.segments = map[int64]*[SegmentBlocks / 64]uint64{}
-			}
-			m.segments[first/SegmentBlocks] = words
-		}
+		words := m.segment(first / SegmentBlocks)
 		n := min(64-first%64, end-first)
 		word, mask := &words[first%SegmentBlocks/64], ^uint64(0)>>(64-n)<<(first%64)
 		m.count += int64(bits.OnesCount64(mask &^ *word))
@@ -71,15 +88,57 @@ func (m *Bitmap) Count() int64 { return m.count }
 // Segments returns, in ascending order, the segments that contain or have contained a block.
 func (m *Bitmap) Segments() []int64 { return slices.Sorted(maps.Keys(m.segments)) }
 
+// seek returns the first block in [from, end) that is present, or absent; end if there is none.
+func (m *Bitmap) seek(from, end int64, present bool) int64 {
+	for from < end {
+		words := m.segments[from/SegmentBlocks]
+		if words == nil {
+			if !present {
+				return from
+			}
+			from += SegmentBlocks - from%SegmentBlocks
+			continue
+		}
+		word := words[from%SegmentBlocks/64]
+		if !present {
+			word = ^word
+		}
+		if word >>= from % 64; word != 0 {
+			return min(from+int64(bits.TrailingZeros64(word)), end)
+		}
+		from += 64 - from%64
+	}
+	return end
+}
+
+// Within yields the blocks in [first, end) in ascending order.
+func (m *Bitmap) Within(first, end int64) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		for block := m.seek(first, end, true); block < end && yield(block); {
+			block = m.seek(block+1, end, true)
+		}
+	}
+}
+
+// Gaps yields the ranges within [from, until) that contain no block, in ascending order.
+func (m *Bitmap) Gaps(from, until int64) iter.Seq2[int64, int64] {
+	return func(yield func(first, end int64) bool) {
+		for end := from; ; {
+			first := m.seek(end, until, false)
+			if end = m.seek(first, until, true); first == until || !yield(first, end) {
+				return
+			}
+		}
+	}
+}
+
 // All yields the blocks in ascending order.
 func (m *Bitmap) All() iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		for _, segment := range m.Segments() {
-			for i, word := range m.segments[segment] {
-				for ; word != 0; word &= word - 1 {
-					if !yield(segment*SegmentBlocks + int64(i*64+bits.TrailingZeros64(word))) {
-						return
-					}
+			for block := range m.Within(segment*SegmentBlocks, (segment+1)*SegmentBlocks) {
+				if !yield(block) {
+					return
 				}
 			}
 		}

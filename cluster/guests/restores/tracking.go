@@ -1,0 +1,63 @@
+package restores
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
+)
+
+// RefreshCall asks a host to update the changed block tracking of a guest.
+const RefreshCall = "refresh-tracking"
+
+// RefreshTracking has both hosts of a guest update their changed block tracking, so that either can make the next
+// backup from the changed blocks alone. A host that misses it only reads more then.
+func (d *Desk) RefreshTracking(guest string) {
+	a, _ := d.p.Node.Guest(guest)
+	for _, party := range a.Parties() {
+		if party.Host == d.p.Config.Name {
+			d.refreshHere(guest)
+			continue
+		}
+		d.p.Tasks.Begin(func() {
+			ctx, cancel := context.WithTimeout(d.p.Tasks.Context(), askTime)
+			defer cancel()
+			_ = d.p.Peers.Ask(ctx, party.Host, RefreshCall, guest, &struct{}{})
+		})
+	}
+}
+
+// AnswerRefresh answers RefreshCall.
+func (d *Desk) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+	var guest string
+	if err := json.Unmarshal(body, &guest); err != nil {
+		return nil, err
+	}
+	d.refreshHere(guest)
+	return struct{}{}, nil
+}
+
+func (d *Desk) refreshHere(guest string) {
+	if p, err := d.p.Keepers.Keeper(guest).CopyHolder(); err == nil && p.Follows(link.BackupTracking) {
+		p.Order(link.OrderRefreshTracking)
+	}
+}
+
+// copyTracked writes the disks of a stopped guest into a backup, and closes that.
+func (d *Desk) copyTracked(ctx context.Context, j *job, from *opened, set *backups.Set) error {
+	defer set.Close()
+	if err := set.Describe(*from.Description); err != nil {
+		return err
+	}
+	j.step("copying the disks")
+	return from.each(j, from.Description.Spec, func(i int, disk backups.Source, progress func(int64)) error {
+		mismatches, err := set.TakeTracked(ctx, i, disk, progress)
+		if mismatches > 0 {
+			d.fault(cbt.MismatchFault+" of "+j.Guest, cbt.MismatchError(mismatches))
+		}
+		return err
+	})
+}

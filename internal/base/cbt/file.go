@@ -1,0 +1,122 @@
+package cbt
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/blockdev"
+)
+
+// Suffix is appended to a disk's path to get that of its cache.
+const Suffix = ".cbt"
+
+const (
+	magic     = 0x31425850 // "PXB1"
+	entriesAt = 4096
+	// pageBlocks is how many entries share a page of the file.
+	pageBlocks = 4096 / SumBytes
+)
+
+type header struct {
+	Magic    uint32
+	Compared int64       // Unix time of the last full comparison
+	Closed   Stamp       // zero while the file is in use
+	Bases    [2][16]byte // the last two given to Save: the record has one of them
+}
+
+// Stamp changes whenever anybody writes to a disk or replaces it. It is zero if that can't be determined.
+type Stamp Sum
+
+// StampOf returns the Stamp of an open disk. writes is the counter of a block device, and nil for a file.
+func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
+	var st unix.Stat_t
+	text := writes.Text()
+	if unix.Fstat(int(disk.Fd()), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+		text = fmt.Sprint(st.Ino, st.Size, st.Ctim.Nano())
+	}
+	return Stamp(SumOf([]byte(text)))
+}
+
+// cacheFile is an open and locked cache.
+type cacheFile struct{ *os.File }
+
+// openFile accepts only a plain file, because the guest's confined process can create names in the directory.
+func openFile(path string, flags int) (*cacheFile, error) {
+	f, err := os.OpenFile(path, flags|os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err = errors.Join(unix.Fstat(int(f.Fd()), &st), unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)); err == nil && (st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink > 1) {
+		err = errors.New("not a regular file")
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
+	}
+	return &cacheFile{f}, nil
+}
+
+func (f *cacheFile) readHeader() (h header, valid bool) {
+	n := binary.Size(h)
+	b := make([]byte, n+4)
+	if _, err := f.ReadAt(b, 0); err != nil || binary.LittleEndian.Uint32(b[n:]) != crc32.ChecksumIEEE(b[:n]) {
+		return h, false
+	}
+	_, err := binary.Decode(b, binary.LittleEndian, &h)
+	return h, err == nil && h.Magic == magic
+}
+
+// commit makes the entries durable, and then a header that vouches for them.
+func (f *cacheFile) commit(h header) error {
+	b, err := binary.Append(nil, binary.LittleEndian, h)
+	if err = errors.Join(err, f.Sync()); err != nil {
+		return err
+	}
+	if _, err := f.WriteAt(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), 0); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+func (f *cacheFile) readEntries(entries []byte, first int64) error {
+	n, err := f.ReadAt(entries, entriesAt+first*SumBytes)
+	if clear(entries[n:]); errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func (f *cacheFile) writeEntries(entries []byte, first int64) error {
+	_, err := f.WriteAt(entries, entriesAt+first*SumBytes)
+	return err
+}
+
+// erase makes the entries of these blocks unknown. It leaves holes alone, so it needs no disk space.
+func (f *cacheFile) erase(blocks *Bitmap) error {
+	page, first, changed := make([]byte, pageBlocks*SumBytes), int64(-pageBlocks), false
+	flush := func() error {
+		if !changed {
+			return nil
+		}
+		return f.writeEntries(page, first)
+	}
+	for block := range blocks.All() {
+		if block >= first+pageBlocks {
+			err := flush()
+			first, changed = block-block%pageBlocks, false
+			if err = errors.Join(err, f.readEntries(page, first)); err != nil {
+				return err
+			}
+		}
+		if entry := (*Sum)(page[(block-first)*SumBytes:]); *entry != unknown {
+			*entry, changed = unknown, true
+		}
+	}
+	return flush()
+}

@@ -1,0 +1,234 @@
+package cbt
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/durable"
+)
+
+// CompareInterval is how often all cached checksums are compared with the disk.
+const CompareInterval = 30 * 24 * time.Hour
+
+// Tracker is the checksum cache of one disk. It is inactive until Enable, and again after any error: every block is
+// unknown then. Its methods are safe for concurrent use. The zero value never becomes active.
+type Tracker struct {
+	active atomic.Bool
+
+	io     sync.Mutex // guards the next three; writes to the disk never take it
+	path   string
+	file   *cacheFile
+	header header
+
+	mu     sync.Mutex // taken after io, and never held during I/O
+	stale  Bitmap     // written blocks that may still have an entry in the file
+	passes []*Pass
+}
+
+// Recovery is what the record of changes knows: the byte ranges that were written since a base.
+type Recovery struct {
+	Base    [16]byte // zero: it knows nothing
+	Written iter.Seq2[int64, int64]
+}
+
+// Open loads the cache of a disk before anybody writes to it, and removes a cache that it can't trust.
+func (t *Tracker) Open(disk string, stamp Stamp, r Recovery) {
+	t.path = disk + Suffix
+	f, err := openFile(t.path, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err == nil {
+		if t.load(f, stamp, r) {
+			return
+		}
+		f.Close()
+	}
+	if os.Remove(t.path) == nil {
+		_ = durable.SyncDir(filepath.Dir(t.path)) // a file that comes back fails the same checks again
+	}
+}
+
+func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
+	h, valid := f.readHeader()
+	switch {
+	case !valid:
+		return false
+	case h.Closed != Stamp{}:
+		unchanged := h.Closed == stamp
+		if h.Closed, h.Bases = (Stamp{}), [2][16]byte{r.Base}; !unchanged || f.commit(h) != nil {
+			return false
+		}
+	case r.Base == [16]byte{} || !slices.Contains(h.Bases[:], r.Base):
+		return false
+	default:
+		for offset, n := range r.Written {
+			t.stale.Add(Blocks(offset, n))
+		}
+	}
+	t.file, t.header = f, h
+	t.active.Store(true)
+	return true
+}
+
+// Enable starts an empty cache, unless the tracker is active.
+func (t *Tracker) Enable() (err error) {
+	t.io.Lock()
+	defer t.io.Unlock()
+	if t.active.Load() || t.path == "" {
+		return nil
+	}
+	if t.file == nil {
+		t.file, err = openFile(t.path, os.O_CREATE)
+	}
+	if t.header = (header{Magic: magic, Compared: time.Now().Unix()}); err == nil {
+		err = t.file.Truncate(0)
+	}
+	if err == nil {
+		err = errors.Join(t.file.commit(t.header), durable.SyncDir(filepath.Dir(t.path)))
+	}
+	if err != nil {
+		return fmt.Errorf("enable changed block tracking: %w", err)
+	}
+	t.active.Store(true)
+	return nil
+}
+
+// Active reports whether checksums are being cached.
+func (t *Tracker) Active() bool { return t.active.Load() }
+
+// Disable drops the cache, as after a disk error. It does no I/O: the file is still right for the bases that it names.
+func (t *Tracker) Disable() { t.active.Store(false) }
+
+// succeeded disables the tracker after an error of its file.
+func (t *Tracker) succeeded(err error) bool {
+	if err != nil {
+		t.Disable()
+	}
+	return err == nil
+}
+
+// Invalidate must be called before a range is written, and again afterwards.
+func (t *Tracker) Invalidate(offset, n int64) {
+	first, end := Blocks(offset, n)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.active.Load() {
+		t.stale.Add(first, end)
+	}
+	for _, p := range t.passes {
+		p.written.Add(first, min(end, p.blocks))
+	}
+}
+
+// Save makes the cache durable, and valid for a base of the record of changes. The record must already be noting writes
+// for that base.
+func (t *Tracker) Save(base [16]byte) {
+	t.io.Lock()
+	defer t.io.Unlock()
+	if !slices.Contains(t.header.Bases[:], base) {
+		t.header.Bases = [2][16]byte{base, t.header.Bases[0]}
+	}
+	t.save()
+}
+
+func (t *Tracker) save() {
+	t.mu.Lock()
+	stale := t.stale
+	t.stale = Bitmap{}
+	t.mu.Unlock()
+	if t.active.Load() && t.succeeded(t.file.erase(&stale)) {
+		t.succeeded(t.file.commit(t.header))
+	}
+}
+
+// Close closes the file. With the stamp of a durable disk that nobody writes to any more, it saves the cache first.
+func (t *Tracker) Close(stamp Stamp) {
+	t.io.Lock()
+	defer t.io.Unlock()
+	if t.header.Closed = stamp; stamp != (Stamp{}) {
+		t.save()
+	}
+	if t.Disable(); t.file != nil {
+		t.file.Close()
+	}
+	t.file, t.path = nil, ""
+}
+
+// CompareDue reports whether it is time for a full comparison.
+func (t *Tracker) CompareDue(now time.Time) bool {
+	t.io.Lock()
+	defer t.io.Unlock()
+	return now.Sub(time.Unix(t.header.Compared, 0)).Abs() >= CompareInterval
+}
+
+// entries reads those of a segment.
+func (t *Tracker) entries(segment int64, into *Sums) {
+	t.io.Lock()
+	defer t.io.Unlock()
+	first := segment * SegmentBlocks
+	if !t.active.Load() || !t.succeeded(t.file.readEntries(into[:], first)) {
+		clear(into[:])
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for block := range t.stale.Within(first, first+SegmentBlocks) {
+		*into.At(block) = unknown
+	}
+}
+
+// nextEntry returns the first block in [from, end) that may have an entry, or else end.
+func (t *Tracker) nextEntry(from, end int64) int64 {
+	t.io.Lock()
+	defer t.io.Unlock()
+	if !t.active.Load() {
+		return end
+	}
+	at, err := t.file.Seek(entriesAt+from*SumBytes, unix.SEEK_DATA)
+	if err != nil {
+		return end
+	}
+	return min((at-entriesAt)/SumBytes, end)
+}
+
+// store caches the sums of blocks that a pass has read, except those written meanwhile. It returns how many had a
+// different valid entry.
+func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
+	t.io.Lock()
+	defer t.io.Unlock()
+	entries := make([]byte, len(sums)*SumBytes)
+	if !t.active.Load() || !t.succeeded(t.file.readEntries(entries, first)) {
+		return 0
+	}
+	changed := false
+	t.mu.Lock()
+	for i, sum := range sums {
+		block, entry := first+int64(i), (*Sum)(entries[i*SumBytes:])
+		if p.written.Has(block) {
+			continue
+		}
+		if sum == (Sum{}) {
+			sum = zeroEntry
+		}
+		if !t.stale.Remove(block) && *entry != unknown && *entry != sum {
+			mismatches++
+		}
+		*entry, changed = sum, changed || *entry != sum
+	}
+	t.mu.Unlock()
+	if changed {
+		t.succeeded(t.file.writeEntries(entries, first))
+	}
+	return mismatches
+}

@@ -1,0 +1,101 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
+)
+
+// Scanned is the result of a pass over the disks.
+type Scanned struct {
+	ReadBytes int64
+	// Mismatches counts blocks that had changed without the tracking's knowledge.
+	Mismatches int64
+	// Untracked says why a disk has no changed block tracking.
+	Untracked error
+}
+
+func (s *Scanned) add(p *cbt.Pass) {
+	s.ReadBytes += p.ReadBytes
+	s.Mismatches += p.Mismatches
+}
+
+// openTracking runs after openRecord, and before the journal is replayed.
+func (s *Store) openTracking() {
+	since := s.record.Since(s.Base())
+	for i, d := range s.all() {
+		if d.ReadOnly {
+			continue
+		}
+		d.tracker.Open(d.Name(), cbt.StampOf(d.File, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
+			region := int64(since.RegionBytes)
+			for k, word := range since.Disks[i] {
+				for ; word != 0; word &= word - 1 {
+					if !yield(int64(k*64+bits.TrailingZeros64(word))*region, region) {
+						return
+					}
+				}
+			}
+		}})
+	}
+}
+
+// saveTracking lets the tracking survive a crash while the record has this base.
+func (s *Store) saveTracking(base checkpoint.BaseID) {
+	for _, d := range s.all() {
+		d.tracker.Save(base)
+	}
+}
+
+// closeTracking saves the tracking of disks that nobody writes to any more.
+func (s *Store) closeTracking() {
+	for _, d := range s.all() {
+		if d.tracker.Active() && d.File.Sync() == nil { // unlike Disk.Sync with the file's times
+			d.tracker.Close(cbt.StampOf(d.File, d.written))
+		}
+	}
+}
+
+// RefreshTracking reads the blocks that have no cached checksum, or all data if a full comparison is due at this time.
+// It works for a third of the time at most.
+func (s *Store) RefreshTracking(ctx context.Context, now time.Time) (total Scanned, err error) {
+	defer func() { s.saveTracking(s.Base()) }()
+	resumed := time.Now()
+	pace := func() {
+		if worked := time.Since(resumed); worked > time.Millisecond/2 {
+			throttle.Sleep(ctx, min(2*worked, time.Second))
+			resumed = time.Now()
+		}
+	}
+	for _, d := range s.Disks() {
+		if d.ReadOnly {
+			continue
+		}
+		if err := d.tracker.Enable(); err != nil {
+			total.Untracked = err
+			continue
+		}
+		// No sync is needed: data that is mistaken for a hole only stays without a checksum.
+		pass := d.tracker.NewPass(d, d.tracker.CompareDue(now))
+		if failed := pass.Refresh(ctx, pace); failed != nil {
+			err = errors.Join(err, fmt.Errorf("disk %d: %w", d.number, failed))
+		}
+		pass.Close()
+		total.add(pass)
+	}
+	return total, err
+}
+
+// Sums is cbt.Pass.Sums for this disk. It enables the tracking.
+func (d *Disk) Sums(ctx context.Context, segment int64, into *cbt.Sums, pace func()) error {
+	_ = d.tracker.Enable() // without it all data is read
+	pass := d.tracker.NewPass(d, false)
+	defer pass.Close()
+	return pass.Sums(ctx, segment, into, pace)
+}
