@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -234,7 +235,7 @@ func (p *process) writesNothing(o link.Order, why string) {
 
 // writeDump writes the memory of a guest that stands still to a file of this host: f, which the daemon has made at
 // path, or one that is made now.
-func (p *process) writeDump(path string, f *os.File) {
+func (p *process) writeDump(path string, f *os.File, key encryption.PublicKey) {
 	p.life.mu.Lock()
 	if d := p.life.dump; d != nil && !d.Done {
 		p.life.mu.Unlock()
@@ -249,7 +250,7 @@ func (p *process) writeDump(path string, f *os.File) {
 	p.life.dump = &link.Dump{Path: path, Turn: turn}
 	p.life.mu.Unlock()
 	p.watchers.Go(func() {
-		bytes, err := p.dumpTo(path, f)
+		bytes, err := p.dumpTo(path, f, key)
 		done := &link.Dump{Path: path, Done: true, Bytes: bytes, Turn: turn}
 		detail := map[string]any{"path": path, "bytes": bytes}
 		if err != nil {
@@ -265,7 +266,7 @@ func (p *process) writeDump(path string, f *os.File) {
 	})
 }
 
-func (p *process) dumpTo(path string, f *os.File) (bytes int64, err error) {
+func (p *process) dumpTo(path string, f *os.File, key encryption.PublicKey) (bytes int64, err error) {
 	remove := func(string) error { return nil } // who has made the file removes it
 	if f == nil {
 		if f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
@@ -281,7 +282,13 @@ func (p *process) dumpTo(path string, f *os.File) (bytes int64, err error) {
 			bytes, err = 0, errors.Join(fmt.Errorf("dump the guest: %w", err), remove(path))
 		}
 	}()
-	if err := p.machine.Dump(f); err != nil {
+	var to vmm.DumpFile = f
+	if key != "" {
+		if to, err = encryption.NewFile(f, key); err != nil {
+			return 0, err
+		}
+	}
+	if err := p.machine.Dump(to); err != nil {
 		return 0, err
 	}
 	st, err := f.Stat()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/suspend"
@@ -32,7 +34,8 @@ var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memor
 
 // savedMemory is what a process does with the image of a suspended guest.
 type savedMemory struct {
-	restored []string // what link.RestoredFile has; nil: the image is no snapshot's
+	restored []string     // what link.RestoredFile has; nil: the image is no snapshot's
+	key      atomic.Value // the encryption.PublicKey for a new image
 
 	mu       sync.Mutex
 	told     *link.Memory // nil: nothing
@@ -89,7 +92,8 @@ func (p *process) save(t pact.Term, still lockstep.Standstill) error {
 	h.Moment = moment
 	var bytes int64
 	for err == nil {
-		if bytes, err = suspend.WriteFile(path, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
+		key, _ := p.saved.key.Load().(encryption.PublicKey)
+		if bytes, err = suspend.WriteFile(path, key, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
 			break
 		}
 		p.saved.set(&link.Memory{Of: h.MemoryBytes, NoRoom: true})
@@ -146,7 +150,7 @@ func (p *process) load(ctx context.Context, f *os.File) {
 		moment = moment.AsSnapshot(p.saved.restored)
 	}
 	if err == nil {
-		h, err = suspend.Read(f, moment, p.machine.RAM().Bytes(), progress)
+		h, err = suspend.ReadFile(f, p.cfg.MemoryKey, moment, p.machine.RAM().Bytes(), progress)
 	}
 	if err == nil {
 		err = p.machine.LoadState(h.State)

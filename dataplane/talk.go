@@ -40,12 +40,13 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return all
+	return append(all, link.EncryptsMemory)
 }
 
 // take handles a message of the daemon's.
 func (p *process) take(m link.Message) {
 	if m.Assignment != nil {
+		p.saved.key.Store(m.EncryptTo)
 		p.clock.follow(*m.Assignment)
 		p.assignPlugs(*m.Assignment)
 		p.followCards(*m.Assignment)
@@ -146,7 +147,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderReset:
 		p.reset(p.life.begin(0), "an operator requested it", false)
 	case link.OrderDump:
-		p.writeDump(o.Path, file)
+		p.writeDump(o.Path, file, o.EncryptTo)
 		file = nil
 	case link.OrderBackup:
 		p.backUp(o, file)

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"runtime/debug"
 
 	"github.com/pollux-ha/pollux/vmm/kvm"
@@ -19,12 +19,19 @@ var ErrNotHeld = errors.New("the guest runs")
 // dumpPiece is how much of a dump is written at once, in pages.
 const dumpPiece = 256
 
+// DumpFile receives a dump at ascending offsets.
+type DumpFile interface {
+	io.WriterAt
+	Truncate(size int64) error
+	Sync() error
+}
+
 // Dump writes the memory and the vCPUs' registers of a guest that stands still after a power event as an
 // ELF core file, as crash and gdb read it: a PT_LOAD with its guest-physical address for each stretch of RAM,
 // and for each vCPU an NT_PRSTATUS note and one of the kind that QEMU writes, which has the control registers.
 // Memory that the host does not keep is left out of the file as a hole. A reset waits for the dump; ErrStopped
 // says that the machine was stopped meanwhile.
-func (m *Machine) Dump(f *os.File) error {
+func (m *Machine) Dump(f DumpFile) error {
 	m.resets.Lock()
 	defer m.resets.Unlock()
 	g := &m.gate
@@ -52,6 +59,10 @@ func (m *Machine) Dump(f *os.File) error {
 		return err
 	}
 	for page := 0; page < m.ram.Pages(); {
+		// A file without holes writes zeros, which must not hold up the machine.
+		if err := f.Truncate(int64(offsets[0]) + int64(page)*memory.PageSize); err != nil {
+			return err
+		}
 		// Nobody frees or overwrites the memory in between.
 		err := m.exclusive(run, func() (err error) {
 			page, err = m.dumpPages(f, page, offsets)
@@ -69,7 +80,7 @@ func (m *Machine) Dump(f *os.File) error {
 }
 
 // dumpPages writes the next few pages from an index on and returns where to go on.
-func (m *Machine) dumpPages(f *os.File, from int, offsets []uint64) (next int, err error) {
+func (m *Machine) dumpPages(f DumpFile, from int, offsets []uint64) (next int, err error) {
 	old := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(old)
 	defer func() {

@@ -49,6 +49,7 @@ const (
 	HostTroubled   = "host-troubled"    // something that only a later version has a code for
 	FilesOpen      = "files-open"       // others may write to files that give them the host
 	PartlyConfined = "partly-confined"  // a guest's process is not shut in completely
+	EncryptionKey  = "encryption-key"   // a host lacks one
 	BootFileBarred = "boot-file-barred" // a guest could not start on a host again
 
 	CertificateEnds = "certificate-ends" //
@@ -149,6 +150,7 @@ var kinds = map[string]kind{
 	HostTroubled:   {Careful, "the-cluster"},
 	FilesOpen:      {Careful, "others-may-write-to-polluxs-files"},
 	PartlyConfined: {Careful, "a-guests-process-is-confined-only-in-part"},
+	EncryptionKey:  {Act, "an-encryption-key-is-missing"},
 	BootFileBarred: {Careful, "a-guest-could-not-start-again"},
 
 	CertificateEnds: {Careful, "a-certificate-or-key-needs-attention"},

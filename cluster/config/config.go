@@ -361,6 +361,7 @@ func hostPort(s string) error {
 
 // Paths of what lies in the two directories.
 
+func (c Config) KeysDir() string      { return filepath.Join(c.StateDir, "keys") }
 func (c Config) PKIDir() string       { return filepath.Join(c.StateDir, "pki") }
 func (c Config) RaftDir() string      { return filepath.Join(c.StateDir, "raft") }
 func (c Config) EventLog() string     { return filepath.Join(c.StateDir, "events.jsonl") }

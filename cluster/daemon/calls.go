@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/peers/availability"
 	"github.com/pollux-ha/pollux/cluster/peers/history"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/cluster/peers/recorder"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/seal/notary"
@@ -50,6 +51,8 @@ func (d *Daemon) calls() []call {
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
+		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
+		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
 		{restores.Call, everyMember, d.guests.DiskJobs.Answer},
 		{restores.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},

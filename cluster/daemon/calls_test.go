@@ -32,6 +32,9 @@ var asked = map[string]string{
 	"clock":    "host witness",
 	"gauge":    "host", // to measure a replication link
 
+	"key-status":  "host witness",
+	"key-secrets": "host", // a witness holds no encryption keys
+
 	"refresh-tracking": "host",
 
 	"contacts": "host witness",

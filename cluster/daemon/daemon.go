@@ -43,6 +43,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers/availability"
 	"github.com/pollux-ha/pollux/cluster/peers/discovery"
 	"github.com/pollux-ha/pollux/cluster/peers/history"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/cluster/peers/pathmtu"
 	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
 	"github.com/pollux-ha/pollux/cluster/peers/recorder"
@@ -50,6 +51,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placer"
 	"github.com/pollux-ha/pollux/cluster/seal/notary"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/scheduler"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -107,6 +109,7 @@ type Daemon struct {
 	// certificates are this machine's, and those that it signs.
 	certificates *credentials.Certificates
 	gossipKey    *credentials.GossipKey
+	keyring      *keyring.Keyring
 	// condition is what is wrong with the event log, if anything.
 	condition *records.Condition
 
@@ -155,6 +158,7 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 	d.keepers = keeper.New(keeper.Parts{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
 		IsUp:     func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		Keys:     func() encryption.Keys { return d.keyring.Keys() },
 		BootHold: func(a pact.Assignment) string { return d.guests.Sites.BootHold(a) },
 	})
 	if err := d.open(cpu); err != nil {
@@ -289,6 +293,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	})
 	d.users = users.New(d.node, d.id.CAFingerprint(), d.operators)
 	d.signatures = operators.NewSignatures(d.name, d.node.SignedBy, d.records, d.log)
+	d.keyring = keyring.Open(keyring.Parts{Config: d.cfg, Role: d.role, Node: d.node, Peers: d.peers, Keepers: d.keepers})
 	d.guests = d.newGuests()
 	d.placer, d.offers = d.newPlacer(), hosting.NewOffers(d.guests.Hosts)
 	d.members = members.New(members.Parts{
@@ -301,7 +306,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.selfcheck = selfcheck.New(selfcheck.Parts{
 		Config: d.cfg, Log: d.log, Records: d.records, Tasks: d.tasks, EventLog: d.condition, Pace: &d.pace, Memory: &d.memory,
 		Node: d.node, Keepers: d.keepers, Monitor: d.monitor, Discovery: d.discovery, Paths: d.ways, Site: d.site, Seals: d.notary.Troubles,
-		Busy: d.series.Busy,
+		Busy: d.series.Busy, Keys: d.keyring.Troubles,
 	})
 	h := d.node.Handlers()
 	for name, f := range handlers(d.calls()) {
@@ -339,6 +344,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 			scheduler.Job{Name: "backups", Every: time.Second / 2, StartDue: d.guests.Backups.StartDue},
 			scheduler.Job{Name: "snapshots", Every: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
 			scheduler.Job{Name: "drills", Every: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
+		d.tasks.Begin(func() { d.keyring.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
 		go d.offers.Run(d.ctx, d.placer.IsPool) // nobody waits for its end: a file system may hang
@@ -439,6 +445,9 @@ func (d *Daemon) Done() <-chan struct{}           { return d.ctx.Done() }
 
 // Certificates are this machine's certificate, and those that it signs for others.
 func (d *Daemon) Certificates() *credentials.Certificates { return d.certificates }
+
+// Keyring has the keys for backups and memory files.
+func (d *Daemon) Keyring() *keyring.Keyring { return d.keyring }
 
 // Events answers questions about this member's event log.
 func (d *Daemon) Events() *audit.History { return d.events }

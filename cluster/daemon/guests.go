@@ -45,18 +45,18 @@ type Guests struct {
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = processors.New(d.name, d.cpu, d.node)
-	g.Catalog = catalog.New(catalog.Parts{Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
+	g.Catalog = catalog.New(catalog.Parts{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
 	g.Agents = agents.New(agents.Parts{
 		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
 		Signatures: d.signatures,
 	})
 	g.DiskJobs = restores.New(restores.Parts{
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
-		Catalog: g.Catalog, Records: d.records, Log: d.operators, Signatures: d.signatures,
+		Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
 	plans := backupjobs.Parts{
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
-		Operators: d.operators, Records: d.records, Events: d.audit, Desk: g.DiskJobs, Catalog: g.Catalog,
+		Operators: d.operators, Records: d.records, Events: d.audit, Desk: g.DiskJobs, Catalog: g.Catalog, Keyring: d.keyring,
 	}
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
@@ -77,7 +77,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)
 	g.Sites = sites.New(sites.Parts{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
-		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog,
+		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog, Keyring: d.keyring,
 	})
 	g.Catalog.AddSource(g.Sites.Locations)
 	g.Catalog.OnDamage = func(ctx context.Context, p restorepoint.Point) {

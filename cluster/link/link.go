@@ -16,18 +16,21 @@ import (
 	"sync"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // MaxMessageBytes bounds one message; assignments take hundreds of bytes.
 const MaxMessageBytes = 1 << 20
 
-// Message is anything that either side says. Exactly one field is set, File aside.
+// Message is anything that either side says. Exactly one field is set, File and EncryptTo aside.
 type Message struct {
 	// Daemon to process.
 
 	// Assignment is the newest that the host's own Raft log has applied. It is sent at connection
 	// and after every change; only this can start a guest.
 	Assignment *pact.Assignment `json:"assignment,omitempty"`
+	// EncryptTo comes with an Assignment, and is the key for the memory of a suspended guest.
+	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"`
 	// Answer settles a proposal of this process, or says that its outcome is not known yet (the
 	// process holds its output and asks again).
 	Answer *Answer `json:"answer,omitempty"`
@@ -105,6 +108,8 @@ type Order struct {
 
 	Screen *ScreenQuestion `json:"screen,omitempty"` // of a screen order
 	Ahead  *Peer           `json:"ahead,omitempty"`  // of OrderAhead
+
+	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // of a dump
 
 	Plug uint32      `json:"plug,omitempty"` // of a plug order
 	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order

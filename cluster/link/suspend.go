@@ -34,3 +34,9 @@ type Memory struct {
 	// NoRoom says that the image can't be written until there is room for it.
 	NoRoom bool `json:"no_room,omitempty"`
 }
+
+// EncryptsMemory is in Hello.Follows of a process that honours EncryptTo.
+const EncryptsMemory = "encrypts-memory"
+
+// MemoryKeyVariable is the environment variable with ProcessConfig.MemoryKey, in hexadecimal.
+const MemoryKeyVariable = "POLLUX_MEMORY_KEY"

@@ -113,7 +113,7 @@ data that looks like another format.`, 2,
 	cmd.Flags().IntVar(&o.image.Number, "number", 0, "number of the disk in an OVA, from 0")
 	virtioWinFlag(cmd.Flags(), &iso)
 	o.force(cmd)
-	return cmd
+	return p.withKeys(cmd, &o.image.Keys)
 }
 
 func (p *program) diskExportCommand() *cobra.Command {
@@ -193,8 +193,8 @@ func (p *program) diskInfoCommand() *cobra.Command {
 			if err := o.ready(); err != nil {
 				return diskimage.Info{}, err
 			}
-			return diskimage.Look(cmd.Context(), args[0], o.image.Format)
+			return diskimage.Inspect(cmd.Context(), args[0], o.image)
 		})
 	cmd.Flags().StringVar(&o.format, "format", "", "image format (default: detect)")
-	return cmd
+	return p.withKeys(cmd, &o.image.Keys)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // diskChecked is the answer to a check of backups.
@@ -17,7 +18,8 @@ type diskChecked struct {
 }
 
 func (p *program) diskCheckCommand() *cobra.Command {
-	return p.withOutput(&cobra.Command{
+	var keys encryption.Keys
+	return p.withKeys(p.withOutput(&cobra.Command{
 		Use:   "check PATH",
 		Short: "Verify backups against their checksums",
 		Long: `Reads backups created by "pollux guest backup --to" and compares all data with the checksums recorded at backup time.
@@ -30,7 +32,7 @@ image cannot be restored.`,
 			if isTerminal(os.Stderr) {
 				tell = progress.tell
 			}
-			images, err := backups.Check(cmd.Context(), args[0], tell)
+			images, err := backups.Check(cmd.Context(), args[0], tell, keys)
 			progress.end()
 			if err != nil {
 				return err
@@ -40,7 +42,9 @@ image cannot be restored.`,
 			if err := p.write(cmd.OutOrStdout(), &answer, func(w io.Writer) {
 				for _, i := range answer.Images {
 					state, made := "intact", i.Time.Local().Format(time.DateTime)
-					if i.Error != "" {
+					if i.MissingKey != "" {
+						state = "not checked: needs key " + i.MissingKey
+					} else if i.Error != "" {
 						state = i.Error
 					}
 					if i.Time.IsZero() {
@@ -52,15 +56,18 @@ image cannot be restored.`,
 			}); err != nil {
 				return err
 			}
+			var locked error
 			for _, i := range images {
-				if i.Error != "" {
+				if i.MissingKey != "" {
+					locked = encryption.MissingKey(i.MissingKey)
+				} else if i.Error != "" {
 					bad++
 				}
 			}
 			if bad > 0 {
 				return fmt.Errorf("%d of %d images failed verification: write the next backup to an empty directory", bad, len(images))
 			}
-			return nil
+			return locked
 		},
-	})
+	}), &keys)
 }

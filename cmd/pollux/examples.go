@@ -161,6 +161,12 @@ var examples = map[string][]string{
 		"pollux setup --yes --admit b=host --admit w=witness -o json",
 		"pollux setup --yes --token-file b.token",
 	},
+	"encryption new-key": {"pollux encryption new-key recovery.key"},
+	"encryption enable":  {"pollux encryption enable --key-file recovery.key"},
+	"encryption rotate":  {"pollux encryption rotate --key-file recovery-2027.key"},
+	"encryption add-key": {"pollux encryption add-key --key-file recovery.key"},
+	"encryption status":  {"pollux encryption status"},
+
 	"site accept":   {"pollux site accept north --directory /srv/north --quota 2T --token-file north.token"},
 	"site remove":   {"pollux site remove north"},
 	"site revoke":   {"pollux site revoke north"},

@@ -68,7 +68,7 @@ active.`,
 			return p.export(cmd, o, r)
 		},
 	}
-	f := cmd.Flags()
+	f := p.withKeys(cmd, &o.Keys).Flags()
 	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
 	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
 	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export")

@@ -7,16 +7,18 @@ import (
 	"os"
 
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // WriteFile writes an image to a new file, and returns its size. The file gets its name only when it is whole and durable.
-func WriteFile(path string, h Header, ram io.ReaderAt, progress Progress) (int64, error) {
+// It is encrypted unless key is "".
+func WriteFile(path string, key encryption.PublicKey, h Header, ram io.ReaderAt, progress Progress) (int64, error) {
 	f, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return 0, err
 	}
 	w := &durable.Steady{File: f}
-	if err = Write(w, h, ram, progress); err == nil {
+	if err = key.Write(w, func(w io.Writer) error { return Write(w, h, ram, progress) }); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
@@ -27,4 +29,16 @@ func WriteFile(path string, h Header, ram io.ReaderAt, progress Progress) (int64
 		return 0, fmt.Errorf("write %s: %w", path, err)
 	}
 	return w.Written, nil
+}
+
+// ReadFile is Read for a file that may be encrypted. fileKey is from encryption.Keys.FileKey.
+func ReadFile(f *os.File, fileKey []byte, want Moment, ram []byte, progress Progress) (Header, error) {
+	if !encryption.IsEncrypted(f) {
+		return Read(f, want, ram, progress)
+	}
+	r, err := encryption.Decrypt(f, fileKey)
+	if err != nil {
+		return Header{}, damaged(err)
+	}
+	return Read(r, want, ram, progress)
 }

@@ -51,7 +51,7 @@ func image(t testing.TB, ram *memory.RAM) []byte {
 
 func TestWhatIsWrittenIsRead(t *testing.T) {
 	ram, path := used(t, [2]int{0, 1}, [2]int{10, 610}, [2]int{1023, 1024}), filepath.Join(t.TempDir(), "image")
-	size, err := WriteFile(path, header, ram, goOn)
+	size, err := WriteFile(path, "", header, ram, goOn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 
 func TestWhatIsGivenUpLeavesNoFile(t *testing.T) {
 	dir, enough := t.TempDir(), errors.New("enough")
-	_, err := WriteFile(filepath.Join(dir, "image"), header, used(t, [2]int{0, 600}), func(uint64) error { return enough })
+	_, err := WriteFile(filepath.Join(dir, "image"), "", header, used(t, [2]int{0, 600}), func(uint64) error { return enough })
 	if left, _ := os.ReadDir(dir); !errors.Is(err, enough) || len(left) > 0 {
 		t.Errorf("%v, and %v are left", err, left)
 	}

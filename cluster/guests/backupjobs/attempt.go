@@ -145,7 +145,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		if err != nil {
 			return "", err
 		}
-		if t.plan.Continues(series(all)) && (!full || all[len(all)-1].Backups == 0) {
+		if t.plan.Continues(series(all)) && (!full || all[len(all)-1].Backups == 0) && !f.KeyChanged(all[len(all)-1].Name) {
 			return all[len(all)-1].Name, nil
 		}
 		return f.Add(all, t.day)
@@ -217,7 +217,7 @@ func inFolders[T any](ctx context.Context, t *attempt, do func(backups.Folders) 
 			return none, err
 		}
 		defer dir.Close()
-		return do(backups.Folders{Dir: dir, Owner: backups.Owner{Cluster: t.p.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
+		return do(backups.Folders{Dir: dir, Keys: t.p.Keyring.Keys(), Owner: backups.Owner{Cluster: t.p.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
 	})
 }
 

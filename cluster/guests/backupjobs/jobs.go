@@ -31,6 +31,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -50,6 +51,7 @@ type Parts struct {
 	Log       *zap.Logger
 	Tasks     *tasks.Group
 	Node      *consensus.Node
+	Keyring   *keyring.Keyring
 	Gossip    *gossip.List
 	Peers     *peers.Client
 	Keepers   *keeper.Host

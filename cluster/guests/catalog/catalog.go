@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 )
 
 // Parts are what a Catalog gets from its daemon.
@@ -28,6 +29,7 @@ type Parts struct {
 	Cluster string // its ID
 	Log     *zap.Logger
 	Node    *consensus.Node
+	Keyring *keyring.Keyring
 	Gossip  *gossip.List
 	Records *records.Recorder
 }

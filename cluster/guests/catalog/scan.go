@@ -16,6 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
 
@@ -43,6 +45,7 @@ func (c *Catalog) Run(ctx context.Context) {
 		c.mu.Unlock()
 		next := map[string]scan{}
 		for guest, state := range c.relevant(stale) {
+			state += fmt.Sprint(len(c.p.Keyring.Keys().Public())) // a new key may unlock points
 			extra, isStale := stale[guest]
 			if was := last[guest]; !isStale && was.state == state && time.Since(was.time) < scanInterval {
 				next[guest] = was
@@ -177,7 +180,12 @@ func (c *Catalog) Publish(ctx context.Context, guest, dir string) {
 
 // Import lists everything in a directory that bears the guest's name, including incomplete backups and those of other guests.
 func (c *Catalog) Import(ctx context.Context, guest, dir string) error {
-	return c.sync(ctx, guest, true, func() []Location { return []Location{c.location(guest, dir)} })
+	err := c.sync(ctx, guest, true, func() []Location { return []Location{c.location(guest, dir)} })
+	found, _ := c.Scan(ctx, guest, dir)
+	if i := slices.IndexFunc(found, func(p restorepoint.Point) bool { return p.MissingKey != "" }); i >= 0 && err == nil {
+		err = fmt.Errorf("%w: not all backups can be listed: %w", refusal.ErrRefused, encryption.MissingKey(found[i].MissingKey))
+	}
+	return err
 }
 
 // Scan returns the points in a directory without listing them.
@@ -189,7 +197,7 @@ func (c *Catalog) Scan(ctx context.Context, guest, dir string) ([]restorepoint.P
 
 func (c *Catalog) scan(ctx context.Context, l Location) ([]restorepoint.Point, error) {
 	return c.read(ctx, l, func(ctx context.Context, dir *os.Root, _ func(int64, int64)) ([]restorepoint.Point, error) {
-		return backups.Scan(ctx, dir, l.Directory, l.Guest)
+		return backups.Scan(ctx, dir, l.Directory, l.Guest, c.p.Keyring.Keys())
 	})
 }
 

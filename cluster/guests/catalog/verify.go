@@ -59,14 +59,16 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 				return nil, err
 			}
 		}
-		return backups.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress)
+		return backups.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.p.Keyring.Keys())
 	})
 	if err != nil {
 		return err
 	}
 	byID, now := map[string]restorepoint.Point{}, time.Now().UTC()
 	for _, r := range results {
-		byID[r.ID] = r
+		if r.MissingKey == "" {
+			byID[r.ID] = r
+		}
 	}
 	return c.updateAndReport(ctx, l.Guest, func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {

@@ -40,7 +40,7 @@ func (r room) lacksForImage(s pact.Spec) string {
 // suspends says whether this host's processes of a guest can save its memory.
 func (h *Hosts) suspends(guest string) bool {
 	for _, p := range h.p.Keepers.Processes() {
-		if p.Guest == guest && !p.Follows(link.OrderSuspend) {
+		if p.Guest == guest && (!p.Follows(link.OrderSuspend) || h.p.Keepers.Encrypts() && !p.Follows(link.EncryptsMemory)) {
 			return false
 		}
 	}

@@ -122,7 +122,7 @@ func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, erro
 	if err != nil {
 		return nil, fmt.Errorf("create the files of the backup: %w", err)
 	}
-	if err := set.CheckOwner(d.p.Catalog.Owner(a)); err != nil {
+	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a))); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", refusal.ErrRefused, err), set.Close())
 	}
 	if !o.Raw {

@@ -29,6 +29,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -117,6 +118,7 @@ type Parts struct {
 	Logger     *zap.Logger
 	Tasks      *tasks.Group
 	Node       *consensus.Node
+	Keyring    *keyring.Keyring
 	Keepers    *keeper.Host
 	Agents     *agents.Agents
 	Catalog    *catalog.Catalog

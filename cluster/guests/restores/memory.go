@@ -54,11 +54,15 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 	if m.room, err = forkRoom(a, spareMemory()); err != nil {
 		return err
 	}
-	if m.NewMemory, err = snapshots.BeginMemory(dir); err != nil {
+	key := d.p.Keyring.Keys().Current
+	if m.NewMemory, err = snapshots.BeginMemory(dir, key); err != nil {
 		return err
 	}
 	defer m.Close()
 	unchanged := func() error {
+		if key == "" && d.p.Keyring.Keys().Enabled() {
+			return errors.New("encryption was enabled meanwhile: run the command again")
+		}
 		if now, _ := d.p.Node.Guest(a.Guest); len(now.Spec.Unlike(a.Spec)) > 0 {
 			return errors.New("the guest's hardware was changed meanwhile: run the command again")
 		}
@@ -87,12 +91,12 @@ func spareMemory() uint64 {
 }
 
 // stageMemory writes the memory of a snapshot beside the disks of a revert.
-func stageMemory(ctx context.Context, j *job, s pact.Spec, from *opened, staged *disks.Staged) error {
+func (d *Desk) stageMemory(ctx context.Context, j *job, s pact.Spec, from *opened, staged *disks.Staged) error {
 	if err := from.FitsMemory(s); err != nil {
 		return err
 	}
 	j.step("writing the memory")
-	if err := staged.WriteMemory(func(to io.Writer) error { return from.memory.CopyTo(ctx, to, j.tell) }); err != nil {
+	if err := staged.WriteMemory(func(to io.Writer) error { return from.memory.Restore(ctx, to, d.p.Keyring.Keys(), j.tell) }); err != nil {
 		return fmt.Errorf("copy the snapshot's memory: %w; %s", err, disksAlone)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -132,7 +133,7 @@ func (d *Desk) openByName(from Origin) (*opened, error) {
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}
-		return openBackup(dir, from.Directory, from.Guest, from.Backup)
+		return openBackup(dir, from.Directory, from.Guest, from.Backup, d.p.Keyring.Keys())
 	case from.Snapshot != "":
 		n, err := d.find(from.Guest, from.Snapshot)
 		if err != nil {
@@ -180,7 +181,7 @@ func openOwn(path, guest string) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := openBackup(dir, path, guest, 0)
+	o, err := openBackup(dir, path, guest, 0, encryption.Keys{})
 	if err == nil {
 		o.Backup = 0 // its number says nothing
 	}
@@ -188,8 +189,8 @@ func openOwn(path, guest string) (*opened, error) {
 }
 
 // openBackup opens a backup in the directory at path. dir is closed with the result.
-func openBackup(dir *os.Root, path, guest string, number int) (*opened, error) {
-	w, err := backups.OpenWhole(dir, guest, number)
+func openBackup(dir *os.Root, path, guest string, number int, keys encryption.Keys) (*opened, error) {
+	w, err := backups.OpenWhole(dir, guest, number, keys)
 	if err != nil {
 		dir.Close()
 		return nil, err

@@ -106,7 +106,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		return err
 	}
 	if j.Memory {
-		if err := stageMemory(ctx, j, s, from, staged); err != nil {
+		if err := d.stageMemory(ctx, j, s, from, staged); err != nil {
 			return err
 		}
 	}

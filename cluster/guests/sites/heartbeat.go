@@ -131,6 +131,7 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 	if a.Refused != "" {
 		return a
 	}
+	a.Encrypts = s.p.Keyring.Keys().Enabled()
 	a.Points, a.Versions = t.Received(s.p.Catalog.List(g.List)), map[string]string{}
 	for guest := range g.Exists {
 		a.Versions[guest] = site.Version(nil)

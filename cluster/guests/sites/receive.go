@@ -47,6 +47,8 @@ type Answer struct {
 	Seeded bool   `json:"seeded,omitempty"`
 	Made   int64  `json:"made,omitempty"`
 	Lacks  []bool `json:"lacks,omitempty"`
+	// Encrypts says that the receiver stores copies encrypted.
+	Encrypts bool `json:"encrypts,omitempty"`
 	// Versions has the site.Version of each guest of a Greeting, and Points are those that its List asks for.
 	Versions map[string]string    `json:"versions,omitempty"`
 	Points   []restorepoint.Point `json:"points,omitempty"`
@@ -158,7 +160,7 @@ func (s *Sites) inFolders(t *site.Site, guest string, do func(backups.Folders) e
 		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
 	}
 	defer dir.Close()
-	return do(backups.Folders{Dir: dir, Owner: backups.Owner{Cluster: "site " + t.Name, Guest: guest}})
+	return do(backups.Folders{Dir: dir, Keys: s.p.Keyring.Keys(), Owner: backups.Owner{Cluster: "site " + t.Name, Guest: guest}})
 }
 
 // refused is the answer to what has failed.
@@ -225,7 +227,7 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backups.Parcel) Answe
 		return refused(err)
 	}
 	seeded := d.expected[p.Guest] != nil && len(d.expected[p.Guest].seeds) > 0
-	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded}
+	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Encrypts: s.p.Keyring.Keys().Enabled()}
 }
 
 // turnDown has people at this site see why a copy does not arrive.
@@ -265,12 +267,25 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 		d.used, err = usage(dir)
 		return err
 	})
+	if err == nil && p.Number == next.Has+1 && s.p.Keyring.Keys().Enabled() {
+		err = spoolFits(t, next)
+	}
 	if err == nil && next.Missing() > 0 {
 		if err = d.takes(t, next.Missing()+d.reserved()); err == nil {
 			d.expected[p.Guest] = &delivery{next, s.seeds(t, p), time.Now()}
 		}
 	}
 	return next, err
+}
+
+// spoolFits checks the disk space for an encrypted delivery, in which one image at a time briefly exists twice.
+func spoolFits(t *site.Site, next *backups.Delivery) error {
+	space, err := restores.RoomIn(directory(t))
+	if err != nil {
+		return err
+	}
+	largest := slices.MaxFunc(next.Images, func(a, b backups.Piece) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	return space.Takes(uint64(next.Missing() + largest.Bytes))
 }
 
 // reserved is what the deliveries in progress still need. Without it they could fill the quota together, and none would finish.

@@ -55,14 +55,14 @@ func (s *Sites) backedUp(path, guest string) map[string]seed {
 	}
 	defer dir.Close()
 	all := map[string]seed{}
-	for disk, image := range backups.Newest(dir, guest) {
+	for disk, image := range backups.Newest(dir, guest, s.p.Keyring.Keys()) {
 		all[disk] = func() (opened, error) {
 			dir, err := s.p.Config.DumpTargets().OpenDir(path)
 			if err != nil {
 				return nil, err
 			}
 			defer dir.Close()
-			return backups.OpenIn(dir, image)
+			return backups.OpenIn(dir, image, s.p.Keyring.Keys())
 		}
 	}
 	return all

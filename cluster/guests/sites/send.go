@@ -204,20 +204,21 @@ func (l *line) transfer(ctx context.Context, task *operators.Task, guest string)
 func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
 	var refusal turnedDown
 	errors.As(why, &refusal)
+	damaged := refusal.Damaged || errors.Is(why, backups.ErrDamaged) // decryption finds it before the receiver can
 	err := l.update(ctx, l.to, guest, func(r *site.Record) {
 		text := plain.Short(why.Error(), errorMax)
 		if r.Error == "" || refusal.TakenOver && !r.TakenOver {
 			l.note(l.to, guest, "failed", map[string]any{"error": text})
 		}
 		r.Error, r.TakenOver = text, r.TakenOver || refusal.TakenOver
-		if refusal.Damaged {
+		if damaged {
 			r.Done = b.At
 		}
 		if refusal.Damaged || errors.Is(why, errGone) { // the plan's next backup takes its place
 			r.Sending, r.Bytes, r.OfBytes = nil, 0, 0
 		}
 	})
-	if err == nil && refusal.Damaged {
+	if err == nil && damaged {
 		err = l.renew(ctx, guest, func(last *backupplan.Backup) bool { return last.Directory == b.Directory })
 	}
 	if err != nil {
@@ -240,7 +241,7 @@ func (l *line) send(ctx context.Context, task *operators.Task, guest string, b *
 		if !l.mine(guest, b) {
 			return errNotMine
 		}
-		p, err := backups.Pack(dir, guest, number)
+		p, err := backups.Pack(dir, guest, number, l.p.Keyring.Keys())
 		if err != nil {
 			return gone(err)
 		}
@@ -308,6 +309,9 @@ func (l *line) upload(ctx context.Context, task *operators.Task, dir *os.Root, b
 			if !l.mine(p.Guest, b) {
 				return errNotMine
 			}
+			if err := l.checkEncrypts(offered); err != nil {
+				return err
+			}
 			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax)))
 			if err != nil || a.Busy {
 				return err
@@ -331,7 +335,7 @@ type carrier func(ctx context.Context, at int64, room int) (Answer, error)
 func (l *line) asBytes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier {
 	return func(ctx context.Context, at int64, room int) (Answer, error) {
 		data := make([]byte, min(int64(room), i.Bytes-at))
-		if err := readAt(dir, p.File(i), data, at); err != nil {
+		if err := p.ReadImage(dir, i, data, at, l.p.Keyring.Keys()); err != nil {
 			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
 		}
 		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
@@ -345,7 +349,7 @@ func (l *line) asRecipes(dir *os.Root, p backups.Parcel, i backups.Piece) carrie
 	var book *backups.Cookbook
 	return func(ctx context.Context, at int64, room int) (a Answer, err error) {
 		if book == nil {
-			book, err = backups.NewCookbook(dir, p, i, at)
+			book, err = backups.NewCookbook(dir, p, i, at, l.p.Keyring.Keys())
 		}
 		var r backups.Recipe
 		if err == nil {
@@ -361,13 +365,10 @@ func (l *line) asRecipes(dir *os.Root, p backups.Parcel, i backups.Piece) carrie
 	}
 }
 
-// readAt keeps no file open while the line is waited for: a series that its plan deletes frees its room at once, and on NFS leaves no folder behind.
-func readAt(dir *os.Root, name string, data []byte, at int64) error {
-	f, err := dir.Open(name)
-	if err != nil {
-		return err
+// checkEncrypts refuses a receiver that would store this cluster's data in plaintext. Images travel decrypted, inside TLS.
+func (s *Sites) checkEncrypts(a Answer) error {
+	if s.p.Keyring.Keys().Enabled() && !a.Encrypts {
+		return errors.New("the other site would store the copies unencrypted: run `pollux encryption enable` there")
 	}
-	defer f.Close()
-	_, err = f.ReadAt(data, at)
-	return err
+	return nil
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
@@ -51,6 +52,7 @@ type Parts struct {
 	Log       *zap.Logger
 	Tasks     *tasks.Group
 	Node      *consensus.Node
+	Keyring   *keyring.Keyring
 	Gossip    *gossip.List
 	Backups   *backupjobs.Jobs
 	Catalog   *catalog.Catalog
@@ -341,7 +343,8 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
 		t.Since = old.Since
 	}
-	if _, err := newLine(s, &t).greet(ctx, Greeting{}); err != nil {
+	answer, err := newLine(s, &t).greet(ctx, Greeting{})
+	if err = cmp.Or(err, s.checkEncrypts(answer)); err != nil {
 		return t, refuse("%w", err)
 	}
 	return t, nil

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // backup makes one of disks in memory, as a guest's process does: a first pass in order, and then pieces that have changed meanwhile.
@@ -63,7 +65,7 @@ func backup(t *testing.T, dir string, names []string, disks [][]byte, later ...f
 
 func read(t *testing.T, path string) []byte {
 	t.Helper()
-	c, err := Open(path)
+	c, err := Open(path, encryption.Keys{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +158,7 @@ func TestSeries(t *testing.T) {
 	if !bytes.Equal(read(t, filepath.Join(dir, "ehr-vars.6.qcow2")), vars) {
 		t.Error("the variables are not what they were")
 	}
-	all, err := Check(t.Context(), dir, nil)
+	all, err := Check(t.Context(), dir, nil, encryption.Keys{})
 	if err != nil || len(all) != 12 {
 		t.Fatalf("%d images, %v", len(all), err)
 	}
@@ -168,7 +170,7 @@ func TestSeries(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "ehr-vars.6.qcow2")); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := Check(t.Context(), dir, nil); err != nil || len(all) != 11 || all[5].Error != "its backup has 2 disks, but 1 were found" {
+	if all, err := Check(t.Context(), dir, nil, encryption.Keys{}); err != nil || len(all) != 11 || all[5].Error != "its backup has 2 disks, but 1 were found" {
 		t.Errorf("a backup without its second disk: %+v, %v", all, err)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*"+partial)); err != nil || len(left) > 0 {
@@ -192,7 +194,7 @@ func TestPlacesOfData(t *testing.T) {
 			t.Error("qemu-img finds another disk")
 		}
 	}
-	c, err := Open(filepath.Join(dir, "d.1.qcow2"))
+	c, err := Open(filepath.Join(dir, "d.1.qcow2"), encryption.Keys{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +259,7 @@ func TestDamage(t *testing.T) {
 				backup(t, dir, []string{"d"}, [][]byte{disk})
 			}
 			c.harm(t, path)
-			all, err := Check(t.Context(), dir, nil)
+			all, err := Check(t.Context(), dir, nil, encryption.Keys{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -317,7 +319,7 @@ func TestAnyByte(t *testing.T) {
 			at = random.Int64N(300) // most bytes are data
 		}
 		flip(t, name, at)
-		all, err := Check(t.Context(), dir, nil)
+		all, err := Check(t.Context(), dir, nil, encryption.Keys{})
 		if err != nil || len(all) != 3 {
 			t.Fatal(all, err)
 		}

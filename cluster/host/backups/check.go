@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Checked is what a check has found out about an image.
@@ -24,11 +26,13 @@ type Checked struct {
 	Before    string    `json:"before,omitempty"` // the image that has what is not in this one
 	// Error says what is wrong with it; empty: the disk can be restored from it.
 	Error string `json:"error,omitempty"`
+	// MissingKey is the ID of the key without which it could not be checked. Error is no sign of damage then.
+	MissingKey string `json:"missing_key,omitempty"`
 }
 
 // Check reads images back and compares all that they have with their sums. path is a directory, or an image, with which those before it are read. tell
 // hears how many bytes of about how many have been read; nil: nobody listens. What is wrong with an image stands in its result.
-func Check(ctx context.Context, path string, tell func(done, total int64)) ([]Checked, error) {
+func Check(ctx context.Context, path string, tell func(done, total int64), keys encryption.Keys) ([]Checked, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -42,9 +46,9 @@ func Check(ctx context.Context, path string, tell func(done, total int64)) ([]Ch
 		return nil, err
 	}
 	defer dir.Close()
-	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), tell: tell}
+	c := check{ctx: ctx, dir: dir, keys: keys, known: make(map[string]*checkedImage), tell: tell}
 	if only != "" {
-		if chain, err := openChain(dir, only); err == nil {
+		if chain, err := openChain(dir, only, keys); err == nil {
 			for _, i := range chain.images {
 				c.expect(i.name)
 			}
@@ -80,6 +84,7 @@ var errNone = errors.New("no backup from `pollux guest backup --to` was found")
 type check struct {
 	ctx   context.Context
 	dir   *os.Root
+	keys  encryption.Keys
 	known map[string]*checkedImage
 	order []string // the names of known
 
@@ -108,6 +113,8 @@ func (c *check) expect(name string) {
 type checkedImage struct {
 	Checked
 	head
+	parent    string
+	encrypted bool
 	depth     int // so many images it consists of
 	fileBytes int64
 	verified  time.Time // the oldest verification among them
@@ -120,19 +127,19 @@ func (c *check) image(name string) *checkedImage {
 	}
 	r := &checkedImage{Checked: Checked{File: name}}
 	c.known[name] = r
-	i, err := openImage(c.dir, name)
+	i, err := openImage(c.dir, name, c.keys)
 	if err == nil {
 		defer i.file.Close()
-		r.head, r.fileBytes = i.head, i.fileBytes
-		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.before
+		r.head, r.parent, r.encrypted, r.fileBytes = i.head, i.parent, i.key != "", i.fileBytes
+		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.parent
 		r.depth, err = c.base(i)
 		err = cmp.Or(c.data(i, r), err)
-		if parent := c.known[i.before]; parent != nil {
-			r.verified = earlier(r.verified, parent.verified)
+		if parent := c.known[i.parent]; parent != nil {
+			r.verified, r.encrypted = earlier(r.verified, parent.verified), r.encrypted && parent.encrypted
 		}
 	}
 	if err != nil {
-		r.Error = strings.TrimPrefix(err.Error(), name+": ")
+		r.Error, r.MissingKey = strings.TrimPrefix(err.Error(), name+": "), string(encryption.Missing(err))
 	}
 	c.order = append(c.order, name)
 	return r
@@ -162,21 +169,23 @@ func (c *check) data(i *image, r *checkedImage) error {
 
 // base says of how many images a backup consists, and what is wrong with the one before.
 func (c *check) base(i *image) (depth int, err error) {
-	if i.before == "" {
+	if i.parent == "" {
 		return 1, nil
 	}
-	if filepath.Base(i.before) != i.before {
-		return 1, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, i.before)
+	if filepath.Base(i.parent) != i.parent {
+		return 1, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, i.parent)
 	}
-	if _, err := c.dir.Lstat(i.before); errors.Is(err, fs.ErrNotExist) {
-		return 1, fmt.Errorf("it depends on %s, which is missing", i.before)
+	if _, err := c.dir.Lstat(i.parent); errors.Is(err, fs.ErrNotExist) {
+		return 1, fmt.Errorf("it depends on %s, which is missing", i.parent)
 	}
-	b := c.image(i.before)
+	b := c.image(i.parent)
 	switch depth = b.depth + 1; {
+	case b.MissingKey != "":
+		err = encryption.MissingKey(b.MissingKey)
 	case b.Error != "":
-		err = fmt.Errorf("it depends on %s, which is unusable", i.before)
+		err = fmt.Errorf("it depends on %s, which is unusable", i.parent)
 	case b.root != i.of:
-		err = fmt.Errorf("it depends on a different %s than the one in the directory", i.before)
+		err = fmt.Errorf("it depends on a different %s than the one in the directory", i.parent)
 	case depth > MaxChain:
 		err = fmt.Errorf("%w: its chain has more than %d earlier backups", ErrDamaged, MaxChain-1)
 	}

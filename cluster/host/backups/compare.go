@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Range is a stretch of a disk.
@@ -86,7 +88,7 @@ func (s *chainSums) Read(p []byte) (int, error) {
 func IsImageName(name string) bool { return named.MatchString(name) }
 
 // OpenWholeOf opens the backup of a guest that an image belongs to.
-func OpenWholeOf(path, guest string) (*Whole, error) {
+func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
 	m := named.FindStringSubmatch(filepath.Base(path))
 	if m == nil || !(Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
 		return nil, fmt.Errorf("it is not a backup image of %s", guest)
@@ -100,5 +102,5 @@ func OpenWholeOf(path, guest string) (*Whole, error) {
 		return nil, err
 	}
 	defer dir.Close()
-	return OpenWhole(dir, guest, number)
+	return OpenWhole(dir, guest, number, keys)
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // A plan keeps each series of a guest's backups in a folder of its own, so that old ones can be deleted whole. A label in the folder says whose it is.
@@ -53,6 +55,7 @@ type Folder struct {
 type Folders struct {
 	Dir   *os.Root
 	Owner Owner
+	Keys  encryption.Keys
 }
 
 // List returns them from the oldest on. It reads no data of disks.
@@ -145,10 +148,13 @@ func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) 
 	if err != nil {
 		return nil, nil, err
 	}
-	c := check{ctx: ctx, dir: dir, known: make(map[string]*checkedImage), maxAge: maxAge}
+	c := check{ctx: ctx, dir: dir, keys: f.Keys, known: make(map[string]*checkedImage), maxAge: maxAge}
 	c.all(files)
 	good := map[int]bool{}
 	for _, file := range files {
+		if id := c.known[file.name].MissingKey; id != "" { // neither good nor damaged, so nothing may be decided
+			return nil, nil, encryption.MissingKey(id)
+		}
 		why := c.known[file.name].Error
 		was, seen := good[file.number]
 		good[file.number] = why == "" && (was || !seen)
@@ -267,7 +273,7 @@ func (f Folders) written(dir *os.Root) (names []string, err error) {
 		if !regular[file.name] {
 			continue
 		}
-		switch i, err := openImage(dir, file.name); {
+		switch i, err := openImage(dir, file.name, f.Keys); {
 		case err == nil:
 			i.file.Close()
 		case errors.Is(err, ErrNoBackup):

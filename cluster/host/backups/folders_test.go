@@ -25,7 +25,7 @@ func newShelf(t *testing.T) *shelf {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	return &shelf{Folders{root, Owner{"c1", "g", 7}}, t, path}
+	return &shelf{Folders{Dir: root, Owner: Owner{"c1", "g", 7}}, t, path}
 }
 
 func (s *shelf) ok(errs ...error) {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // image is one file of a series. It is read by one goroutine at a time.
@@ -25,26 +27,30 @@ type image struct {
 	now *table
 	at  int
 
+	content   *io.SectionReader    // the qcow2 image
+	key       encryption.PublicKey // "": the file is not encrypted
+	parent    string               // the file of head.before
 	fileBytes int64
 	damage    error // the last read error or checksum mismatch
 }
 
 // openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
-func openImage(dir *os.Root, name string) (*image, error) {
+func openImage(dir *os.Root, name string, keys encryption.Keys) (*image, error) {
 	// A pipe would have the opening wait for somebody who writes.
 	f, err := dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
 	i := &image{name: name, file: f, at: -1}
-	if err := i.open(); err != nil {
+	if err := i.open(keys); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+	i.parent = stored(dir, i.before)
 	return i, nil
 }
 
-func (i *image) open() error {
+func (i *image) open(keys encryption.Keys) error {
 	info, err := i.file.Stat()
 	if err != nil {
 		return err
@@ -52,8 +58,12 @@ func (i *image) open() error {
 	if !info.Mode().IsRegular() {
 		return errors.New("it is not a regular file")
 	}
+	i.fileBytes = info.Size()
+	if err := i.decrypt(keys); err != nil {
+		return err
+	}
 	header := make([]byte, ClusterBytes)
-	if _, err := i.file.ReadAt(header, 0); errors.Is(err, io.EOF) {
+	if _, err := i.content.ReadAt(header, 0); errors.Is(err, io.EOF) {
 		return ErrNoBackup
 	} else if err != nil {
 		return cause(err)
@@ -70,7 +80,6 @@ func (i *image) open() error {
 		return fmt.Errorf("%w: checksum mismatch in its tables", ErrDamaged)
 	}
 	i.begin, i.sums = make([]uint64, n), make([]digest, n)
-	i.fileBytes = info.Size()
 	room := info.Size()
 	for k := range n {
 		i.begin[k], i.sums[k] = be.Uint64(first[k*8:]), digest(sums[k*sha256.Size:])
@@ -94,7 +103,7 @@ func cause(err error) error {
 
 // read reads what must be there.
 func (i *image) read(b []byte, at int64) error {
-	_, err := i.file.ReadAt(b, at)
+	_, err := i.content.ReadAt(b, at)
 	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: it is truncated before byte %d", ErrDamaged, at+int64(len(b)))
 	}
@@ -172,33 +181,33 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 			tell(ClusterBytes)
 		}
 	}
-	return nil
+	return i.verifyUnused()
 }
 
 // Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is read by one goroutine at a time.
 type Chain struct{ images []*image } // the newest first
 
 // Open opens a backup: an image, and those before it, which lie beside it. The error is ErrNoBackup where the image is of somebody else.
-func Open(path string) (*Chain, error) {
+func Open(path string, keys encryption.Keys) (*Chain, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	return openChain(dir, filepath.Base(path))
+	return openChain(dir, filepath.Base(path), keys)
 }
 
 // OpenIn opens a backup whose image lies in a directory, or below it.
-func OpenIn(dir *os.Root, path string) (*Chain, error) {
+func OpenIn(dir *os.Root, path string, keys encryption.Keys) (*Chain, error) {
 	folder, err := dir.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
 	defer folder.Close()
-	return openChain(folder, filepath.Base(path))
+	return openChain(folder, filepath.Base(path), keys)
 }
 
-func openChain(dir *os.Root, name string) (_ *Chain, err error) {
+func openChain(dir *os.Root, name string, keys encryption.Keys) (_ *Chain, err error) {
 	c := &Chain{}
 	defer func() {
 		if err != nil {
@@ -212,7 +221,7 @@ func openChain(dir *os.Root, name string) (_ *Chain, err error) {
 		if filepath.Base(name) != name {
 			return nil, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, name)
 		}
-		i, err := openImage(dir, name)
+		i, err := openImage(dir, name, keys)
 		if len(c.images) > 0 {
 			after := c.images[len(c.images)-1]
 			switch {
@@ -229,7 +238,7 @@ func openChain(dir *os.Root, name string) (_ *Chain, err error) {
 			return nil, err
 		}
 		c.images = append(c.images, i)
-		name = i.before
+		name = i.parent
 	}
 	return c, nil
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/names"
 )
 
@@ -43,7 +45,7 @@ type Parcel struct {
 // Piece is an image of a Parcel.
 type Piece struct {
 	Disk  string `json:"disk"`
-	Bytes int64  `json:"bytes"` // of its file
+	Bytes int64  `json:"bytes"` // of the image, without encryption
 	Sum   string `json:"sum"`   // of its tables, which have the sums of its data
 }
 
@@ -56,32 +58,44 @@ func (i Piece) waiting() string { return incoming + "/" + i.Sum + "." + i.Disk }
 func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
 
 // Pack describes a backup in a folder.
-func Pack(dir *os.Root, guest string, number int) (Parcel, error) {
+func Pack(dir *os.Root, guest string, number int, keys encryption.Keys) (Parcel, error) {
 	p := Parcel{Guest: guest, Number: number}
-	first, err := pieces(dir, guest, 1)
+	first, err := pieces(dir, guest, 1, keys)
 	if err != nil {
 		return p, err
 	}
 	p.Series = first[0].Sum[:seriesDigits]
-	p.Images, err = pieces(dir, guest, number)
+	p.Images, err = pieces(dir, guest, number, keys)
 	return p, err
 }
 
-func pieces(dir *os.Root, guest string, number int) (all []Piece, err error) {
-	w, err := OpenWhole(dir, guest, number)
+func pieces(dir *os.Root, guest string, number int, keys encryption.Keys) (all []Piece, err error) {
+	w, err := OpenWhole(dir, guest, number, keys)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
 	for _, disk := range slices.Sorted(maps.Keys(w.Disks)) {
 		i := w.Disks[disk].images[0]
-		info, err := i.file.Stat()
-		if err != nil {
-			return nil, cause(err)
-		}
-		all = append(all, Piece{disk, info.Size(), i.sum()})
+		all = append(all, Piece{disk, i.content.Size(), i.sum()})
 	}
 	return all, nil
+}
+
+// ReadImage reads the plaintext of an image. It keeps no file open: a chain that its plan deletes frees its space at once, and on NFS leaves no folder behind.
+func (p Parcel) ReadImage(dir *os.Root, piece Piece, data []byte, at int64, keys encryption.Keys) (err error) {
+	i := image{name: stored(dir, p.File(piece))}
+	if i.file, err = dir.Open(i.name); err != nil {
+		return err
+	}
+	defer i.file.Close()
+	if i.fileBytes, err = i.file.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
+	if err := i.decrypt(keys); err != nil {
+		return err
+	}
+	return i.read(data, at)
 }
 
 var hexDigits = regexp.MustCompile(`^[0-9a-f]*$`)
@@ -132,7 +146,7 @@ func (d *Delivery) Missing() (n int64) {
 // Expect finds out how much of a parcel is here. If it is the next one of its series, what has arrived of another one is thrown away.
 func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	folders, err := f.List(ctx)
-	if err != nil {
+	if err = cmp.Or(err, f.Keys.CheckCurrent()); err != nil {
 		return nil, err
 	}
 	d := &Delivery{Parcel: p}
@@ -154,11 +168,9 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 		} else if !named && p.Number <= d.Has {
 			return nil, errOther(p.File(i))
 		} else if !named {
-			have, complete = 0, false
+			complete = false
 			_ = f.Dir.Rename(incoming+"/"+i.Sum, i.waiting()) // resumes a transfer that 0.3.0 began, if there is one
-			if info, err := f.Dir.Lstat(i.waiting()); err == nil {
-				have = min(info.Size(), i.Bytes)
-			}
+			have = f.received(i)
 		}
 		d.Have = append(d.Have, have)
 	}
@@ -181,7 +193,7 @@ func (f Folders) named(d *Delivery, p Piece) (bool, error) {
 	if d.folder == "" {
 		return false, nil
 	}
-	i, err := openImage(f.Dir, d.folder+"/"+d.File(p))
+	i, err := openImage(f.Dir, stored(f.Dir, d.folder+"/"+d.File(p)), f.Keys)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -201,12 +213,15 @@ func (f Folders) keepOnly(images []Piece) error {
 	}
 	all, err := fs.ReadDir(f.Dir.FS(), incoming)
 	for _, e := range all {
-		if !slices.ContainsFunc(images, func(i Piece) bool { return i.waiting() == incoming+"/"+e.Name() }) {
-			err = errors.Join(err, f.Dir.Remove(incoming+"/"+e.Name()))
+		name := incoming + "/" + e.Name()
+		if !slices.ContainsFunc(images, func(i Piece) bool { return name == f.incomingFile(i) || name == fileName(i.waiting(), f.Keys) }) {
+			err = errors.Join(err, f.Dir.Remove(name))
 		}
 	}
 	return err
 }
+
+var errOffset = errors.New("the data does not continue at the expected offset")
 
 // Append makes the next bytes of an image durable. It takes nothing but what is missing, and that in order.
 func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
@@ -215,14 +230,13 @@ func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
 		k++
 	}
 	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
-		return errors.New("the data does not continue at the expected offset")
+		return errOffset
 	}
-	file, err := f.Dir.OpenFile(d.Images[k].waiting(), os.O_WRONLY|os.O_CREATE, 0o600)
+	file, err := f.Dir.OpenFile(f.incomingFile(d.Images[k]), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return cause(err)
 	}
-	_, err = file.WriteAt(data, at)
-	if err = cmp.Or(err, file.Sync(), file.Close()); err == nil && at == 0 {
+	if err = cmp.Or(f.appendTo(file, data, at), file.Close()); err == nil && at == 0 {
 		err = cmp.Or(syncDir(f.Dir, incoming), syncDir(f.Dir, "."))
 	}
 	if err == nil {
@@ -255,13 +269,15 @@ func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
 
 // inspect reads one image, and returns what it says of its guest.
 func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about string, err error) {
-	name := p.waiting()
+	name := fileName(p.waiting(), f.Keys)
 	if named, err := f.named(d, p); err != nil {
 		return "", err
 	} else if named {
-		name = d.folder + "/" + d.File(p)
+		name = stored(f.Dir, d.folder+"/"+d.File(p))
+	} else if err := f.unspool(ctx, p); err != nil {
+		return "", cause(err)
 	}
-	i, err := openImage(f.Dir, name)
+	i, err := openImage(f.Dir, name, f.Keys)
 	if err != nil {
 		return "", err
 	}
@@ -316,7 +332,8 @@ func (f Folders) Admit(ctx context.Context, d *Delivery) error {
 		named, err := f.named(d, p)
 		if err == nil && !named {
 			now := time.Now() // it has arrived now, however long ago its last byte has
-			err = cmp.Or(f.Dir.Chtimes(p.waiting(), now, now), f.Dir.Rename(p.waiting(), d.folder+"/"+d.File(p)))
+			from := fileName(p.waiting(), f.Keys)
+			err = cmp.Or(f.Dir.Chtimes(from, now, now), f.Dir.Rename(from, fileName(d.folder+"/"+d.File(p), f.Keys)))
 		}
 		if err != nil {
 			return cause(err)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // post carries the backups of a guest g from a directory into Folders.
@@ -36,12 +38,12 @@ func (p post) backUp(text string) Parcel {
 	}
 	disk := bytes.Repeat([]byte(text), ClusterBytes)[:ClusterBytes]
 	backup(p.T, p.from, []string{"g-disk0", "g-vars"}, [][]byte{disk, disk[:512]}, describe)
-	w, err := OpenWhole(p.open(p.from), "g", 0)
+	w, err := OpenWhole(p.open(p.from), "g", 0, encryption.Keys{})
 	if err != nil {
 		p.Fatal(err)
 	}
 	defer w.Close()
-	parcel, err := Pack(p.open(p.from), "g", w.Number)
+	parcel, err := Pack(p.open(p.from), "g", w.Number, encryption.Keys{})
 	if err = cmp.Or(err, parcel.Check()); err != nil {
 		p.Fatal(err)
 	}
@@ -87,7 +89,7 @@ func (p post) gives(err error, text string, held int) {
 func TestACopyCountsWhenItIsWholeAndIsNeverReplaced(t *testing.T) {
 	p := post{T: t, from: t.TempDir()}
 	depot := t.TempDir()
-	p.to = Folders{p.open(depot), Owner{Guest: "g"}}
+	p.to = Folders{Dir: p.open(depot), Owner: Owner{Guest: "g"}}
 	one, two := p.backUp("one"), p.backUp("two")
 	p.gives(p.carry(two), "others come first", 0)
 
@@ -165,7 +167,7 @@ func TestEqualDisksArrive(t *testing.T) {
 		}
 		s.date(time.Now())
 	})
-	parcel, err := Pack(p.open(p.from), "g", 1)
+	parcel, err := Pack(p.open(p.from), "g", 1, encryption.Keys{})
 	p.gives(cmp.Or(err, parcel.Check()), "", 0)
 	first := parcel.Images[0]
 	data, err := os.ReadFile(filepath.Join(p.from, parcel.File(first)))
@@ -180,13 +182,13 @@ func TestEqualDisksArrive(t *testing.T) {
 // A takeover restores the last of Held. Backup 3 builds on backup 1, so it is the later one, whatever the sender's clock has said.
 func TestTheNewestCopyIsLastThoughTheSendersClockWasSetBack(t *testing.T) {
 	p := post{T: t, from: t.TempDir()}
-	p.to = Folders{p.open(t.TempDir()), Owner{Guest: "g"}}
+	p.to = Folders{Dir: p.open(t.TempDir()), Owner: Owner{Guest: "g"}}
 	for i, behind := range []time.Duration{0, 24 * time.Hour, 23 * time.Hour} {
 		backup(t, p.from, []string{"g-disk0"}, [][]byte{bytes.Repeat([]byte{byte(i + 1)}, ClusterBytes)}, func(s *Set) {
 			s.disks[0].writer.about = `{"backup":"x"}`
 			s.date(time.Now().Add(-behind))
 		})
-		parcel, err := Pack(p.open(p.from), "g", i+1)
+		parcel, err := Pack(p.open(p.from), "g", i+1, encryption.Keys{})
 		p.gives(err, "", i)
 		p.gives(p.carry(parcel), "", i+1)
 	}

@@ -57,13 +57,13 @@ func (f Folders) points(ctx context.Context, folder string, maxAge time.Duration
 		return nil, err
 	}
 	defer dir.Close()
-	return Verify(ctx, dir, folder, f.Owner.Guest, maxAge, nil)
+	return Verify(ctx, dir, folder, f.Owner.Guest, maxAge, nil, f.Keys)
 }
 
 // arrival is when the last image of a copy was admitted.
 func (f Folders) arrival(p restorepoint.Point) (last time.Time, err error) {
 	for disk := range p.Hardware.DiskBytes {
-		info, err := f.Dir.Lstat(p.Directory + "/" + imageName(p.Guest+"-"+disk, p.Number))
+		info, err := f.Dir.Lstat(stored(f.Dir, p.Directory+"/"+imageName(p.Guest+"-"+disk, p.Number)))
 		if err != nil {
 			return last, cause(err)
 		}
@@ -82,7 +82,7 @@ func (f Folders) recordInspection(d *Delivery) {
 	}
 	defer dir.Close()
 	for _, p := range d.Images {
-		if i, err := openImage(dir, d.File(p)); err == nil {
+		if i, err := openImage(dir, stored(dir, d.File(p)), f.Keys); err == nil {
 			recordVerification(dir, i, nil)
 			i.file.Close()
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // All images of a backup have the time of its moment, however much later they are written. People are told that they lose what came after it.
@@ -43,7 +44,7 @@ func TestTimeOfABackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, image := range []string{"d0.1.qcow2", "d1.1.qcow2"} {
-			chain, err := Open(filepath.Join(dir, image))
+			chain, err := Open(filepath.Join(dir, image), encryption.Keys{})
 			if err != nil {
 				t.Fatal(err)
 			}

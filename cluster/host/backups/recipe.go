@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // The first backup of a series has the whole disks, most of which the other site may have already: in an earlier copy, or in the guest's old disks.
@@ -89,6 +91,7 @@ func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool
 // Cookbook writes the recipes of one image. It keeps no file open between them.
 type Cookbook struct {
 	dir   *os.Root
+	keys  encryption.Keys
 	name  string
 	bytes int64
 	runs  []run  // by their places in the file
@@ -101,9 +104,9 @@ type Cookbook struct {
 type run struct{ inFile, onDisk, clusters int64 }
 
 // NewCookbook reads where the clusters of a parcel's image lie, of which the receiver has at bytes.
-func NewCookbook(dir *os.Root, p Parcel, piece Piece, at int64) (*Cookbook, error) {
-	c := &Cookbook{dir: dir, name: p.File(piece), bytes: piece.Bytes, At: at}
-	i, err := openImage(dir, c.name)
+func NewCookbook(dir *os.Root, p Parcel, piece Piece, at int64, keys encryption.Keys) (*Cookbook, error) {
+	c := &Cookbook{dir: dir, keys: keys, name: stored(dir, p.File(piece)), bytes: piece.Bytes, At: at}
+	i, err := openImage(dir, c.name, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +134,7 @@ func NewCookbook(dir *os.Root, p Parcel, piece Piece, at int64) (*Cookbook, erro
 
 // Next is the recipe from At on, with up to room bytes that the receiver is known to lack. Where nothing is known it only asks.
 func (c *Cookbook) Next(room int) (r Recipe, err error) {
-	i, err := openImage(c.dir, c.name)
+	i, err := openImage(c.dir, c.name, c.keys)
 	if err != nil {
 		return r, err
 	}

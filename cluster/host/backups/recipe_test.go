@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Whatever the receiver has, however little a request carries and wherever it is cut off, the image comes out as it is. Only what differs is sent.
@@ -22,7 +24,7 @@ func TestRecipesMakeTheSameImage(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	parcel, err := Pack(p.open(p.from), "g", 1)
+	parcel, err := Pack(p.open(p.from), "g", 1, encryption.Keys{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +57,7 @@ func TestRecipesMakeTheSameImage(t *testing.T) {
 		sent := 0
 		for len(got) < len(image) {
 			if book == nil {
-				if book, err = NewCookbook(p.open(p.from), parcel, parcel.Images[0], int64(len(got))); err != nil {
+				if book, err = NewCookbook(p.open(p.from), parcel, parcel.Images[0], int64(len(got)), encryption.Keys{}); err != nil {
 					t.Fatal(err)
 				}
 			}

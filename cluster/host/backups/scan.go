@@ -18,13 +18,14 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 // Scan lists the backups of a guest in a directory and in its series folders. path is the directory's absolute path.
 // It reads headers and verification results, and no disk data.
-func Scan(ctx context.Context, dir *os.Root, path, guest string) ([]restorepoint.Point, error) {
-	points, err := Verify(ctx, dir, path, guest, Never, nil)
+func Scan(ctx context.Context, dir *os.Root, path, guest string, keys encryption.Keys) ([]restorepoint.Point, error) {
+	points, err := Verify(ctx, dir, path, guest, Never, nil, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +40,7 @@ func Scan(ctx context.Context, dir *os.Root, path, guest string) ([]restorepoint
 		var more []restorepoint.Point
 		folder, err := dir.OpenRoot(e.Name())
 		if err == nil {
-			more, err = Verify(ctx, folder, filepath.Join(path, e.Name()), guest, Never, nil)
+			more, err = Verify(ctx, folder, filepath.Join(path, e.Name()), guest, Never, nil, keys)
 			folder.Close()
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
@@ -55,12 +56,12 @@ const Never time.Duration = math.MaxInt64
 
 // Verify reads back a guest's images in one directory, except those that were verified within maxAge, and lists its
 // backups. progress may be nil.
-func Verify(ctx context.Context, dir *os.Root, path, guest string, maxAge time.Duration, progress func(done, total int64)) ([]restorepoint.Point, error) {
+func Verify(ctx context.Context, dir *os.Root, path, guest string, maxAge time.Duration, progress func(done, total int64), keys encryption.Keys) ([]restorepoint.Point, error) {
 	files, err := Folders{Owner: Owner{Guest: guest}}.images(dir)
 	if err != nil {
 		return nil, cause(err)
 	}
-	c := check{ctx: ctx, dir: dir, known: map[string]*checkedImage{}, tell: progress, maxAge: maxAge}
+	c := check{ctx: ctx, dir: dir, keys: keys, known: map[string]*checkedImage{}, tell: progress, maxAge: maxAge}
 	c.all(files)
 	byNumber := map[int][]found{}
 	for _, f := range files {
@@ -84,15 +85,18 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 			first = i.head
 		}
 		switch {
+		case i.MissingKey != "":
+			p.MissingKey = i.MissingKey
 		case p.Damage != "":
 		case i.Error != "":
 			p.Damage = plain.Short(f.name+": "+i.Error, damageMax)
 		case i.about != first.about:
 			p.Damage = f.name + " is from a different backup than the other images"
 		}
-		if parent := c.known[i.before]; parent != nil && p.Parent == "" {
+		if parent := c.known[i.parent]; parent != nil && p.Parent == "" {
 			p.Parent = parent.id(path)
 		}
+		p.Encrypted = i.encrypted
 		p.Verified, p.Bytes = earlier(p.Verified, i.verified), p.Bytes+i.fileBytes
 		p.Hardware.DiskBytes[strings.TrimPrefix(f.series, guest+"-")] = i.SizeBytes
 	}
@@ -104,6 +108,11 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		*text = plain.Short(*text, damageMax)
 	}
 	p.UUID, p.Capture, p.Hardware.MemoryBytes, p.Hardware.CPUs = d.UUID, d.Capture, d.Spec.MemoryBytes, d.Spec.CPUs
+	if p.MissingKey != "" && p.Time.IsZero() {
+		if info, err := c.dir.Lstat(files[0].name); err == nil {
+			p.Time = info.ModTime().UTC()
+		}
+	}
 	return p
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Damage that anybody has found is known to everybody afterwards, until the image is repaired.
@@ -18,7 +19,7 @@ func TestRecordedDamage(t *testing.T) {
 	dir := filepath.Join(s.path, s.fill("day", 2))
 	damaged := func(want ...bool) []restorepoint.Point {
 		t.Helper()
-		points, err := Scan(t.Context(), s.Dir, s.path, "g")
+		points, err := Scan(t.Context(), s.Dir, s.path, "g", encryption.Keys{})
 		if err != nil || !slices.EqualFunc(points, want, func(p restorepoint.Point, want bool) bool { return (p.Damage != "") == want }) {
 			t.Fatalf("%+v, %v; want damage %v", points, err, want)
 		}
@@ -29,14 +30,14 @@ func TestRecordedDamage(t *testing.T) {
 	}
 	base := filepath.Join(dir, "g-disk0.1.qcow2")
 	flip(t, base, ClusterBytes)
-	_, err := Check(t.Context(), dir, nil)
+	_, err := Check(t.Context(), dir, nil, encryption.Keys{})
 	s.ok(err)
 	if note := backup(t, dir, []string{"g-disk0"}, [][]byte{make([]byte, ClusterBytes)}); !strings.Contains(note, "full backup, because g-disk0.1.qcow2") {
 		t.Errorf("the next backup: %s", note)
 	}
 	damaged(true, true, false)
 	flip(t, base, ClusterBytes)
-	_, err = Check(t.Context(), dir, nil)
+	_, err = Check(t.Context(), dir, nil, encryption.Keys{})
 	s.ok(err)
 	if p := damaged(false, false, false); p[1].Verified.IsZero() {
 		t.Errorf("%+v", p[1])

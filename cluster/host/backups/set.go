@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // suffix is that of an image, behind its number, and partial that of one which is being written.
 const suffix, partial = ".qcow2", ".partial"
 
-var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `$`)
+var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
 
 // Set is one backup under way: an image for each of a guest's disks. They get their names when all are whole.
 type Set struct {
@@ -42,6 +44,9 @@ type Set struct {
 	Near, Past func()
 	// Memory takes the guest's memory, where that was asked for.
 	Memory Memory
+
+	keys    encryption.Keys        // when the backup began
+	keysNow func() encryption.Keys // nil without UseKeys
 }
 
 type disk struct {
@@ -146,8 +151,12 @@ func list(dir *os.Root) (all []found, err error) {
 	if err != nil {
 		return nil, err
 	}
+	exists := map[string]bool{}
 	for _, f := range files {
-		if m := named.FindStringSubmatch(f.Name()); m != nil {
+		exists[f.Name()] = true
+	}
+	for _, f := range files {
+		if m := named.FindStringSubmatch(f.Name()); m != nil && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
 			n, err := strconv.Atoi(m[2])
 			if err != nil {
 				return nil, err
@@ -170,9 +179,9 @@ func (s *Set) Resize(number int, size int64) error {
 	var base *Chain
 	if d.newest > 0 {
 		var err error
-		if base, err = openChain(s.dir, imageName(d.name, d.newest)); err != nil {
+		if base, err = openChain(s.dir, s.previous(d), s.keys); err != nil {
 			d.why = err.Error()
-		} else if d.why = cmp.Or(recordedDamage(s.dir, base), fits(base, size)); d.why != "" {
+		} else if d.why = cmp.Or(recordedDamage(s.dir, base), fits(base, size), s.otherKey(base)); d.why != "" {
 			base.Close()
 			base = nil
 		}
@@ -180,6 +189,11 @@ func (s *Set) Resize(number int, size int64) error {
 	d.writer = newWriter(d.file, size, base)
 	if s.raw {
 		return d.wrap(d.file.Truncate(size))
+	}
+	if s.keys.Enabled() {
+		file, err := newEncryptedFile(d.file, s.keys.Current)
+		d.writer.file = file
+		return d.wrap(err)
 	}
 	return nil
 }
@@ -279,6 +293,9 @@ func (s *Set) Finish(number int) (note string, err error) {
 
 // name gives all images their names.
 func (s *Set) name() (string, error) {
+	if s.keysNow != nil && !s.keys.Enabled() && s.keysNow().Enabled() {
+		return "", errors.New("encryption was enabled during the backup: run it again")
+	}
 	var notes, done []string
 	for _, d := range s.disks {
 		if d == nil {
@@ -286,7 +303,7 @@ func (s *Set) name() (string, error) {
 		}
 		name := d.name
 		if !s.raw {
-			name = imageName(d.name, s.number)
+			name = fileName(imageName(d.name, s.number), s.keys)
 			notes = append(notes, d.note(name))
 		}
 		if err := s.rename(d.name+partial, name); err != nil {
@@ -351,7 +368,7 @@ func (d *disk) note(name string) string {
 		}
 		return text
 	}
-	text += " that differ from " + imageName(d.name, d.newest)
+	text += " that differ from " + d.writer.base.images[0].name
 	if d.writer.damage != nil {
 		text += fmt.Sprintf(". Blocks without readable checksums were also copied: %v", d.writer.damage)
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 func begin(t *testing.T, dir string, names ...string) (*Set, error) {
@@ -113,7 +115,7 @@ func TestWhatASeriesBuildsOn(t *testing.T) {
 			t.Errorf("qemu-img finds %v", got)
 		}
 	}
-	all, err := Check(t.Context(), dir, nil)
+	all, err := Check(t.Context(), dir, nil, encryption.Keys{})
 	if err != nil {
 		t.Fatal(err)
 	}

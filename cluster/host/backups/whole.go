@@ -15,6 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -55,7 +56,7 @@ func (s *Set) CheckOwner(o restorepoint.Owner) error {
 		if d == nil || d.newest == 0 {
 			continue
 		}
-		i, err := openImage(s.dir, imageName(d.name, d.newest))
+		i, err := openImage(s.dir, s.previous(d), s.keys)
 		if err != nil {
 			continue // nothing will build on it
 		}
@@ -76,7 +77,7 @@ type Whole struct {
 }
 
 // OpenWhole opens a guest's backup of a number in a directory; 0: the newest. It fails unless all disks are there that were copied together.
-func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
+func OpenWhole(dir *os.Root, guest string, number int, keys encryption.Keys) (_ *Whole, err error) {
 	files, err := list(dir)
 	if err != nil {
 		return nil, fmt.Errorf("look for backups: %w", cause(err))
@@ -100,8 +101,10 @@ func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
 		return nil, fmt.Errorf("there is no backup %d of %s: the first one is %d, and the last one %d", number, guest, numbers[0], slices.Max(numbers))
 	}
 	w := &Whole{Number: number, Disks: map[string]*Chain{}}
-	if err := w.open(dir, all[number]); err != nil {
-		w.Close()
+	if err := w.open(dir, all[number], keys); err != nil {
+		if w.Close(); encryption.Missing(err) != "" {
+			return nil, err
+		}
 		return nil, fmt.Errorf("backup %d is unusable; `pollux disk check` lists the usable ones: %w", number, err)
 	}
 	return w, nil
@@ -109,7 +112,7 @@ func OpenWhole(dir *os.Root, guest string, number int) (_ *Whole, err error) {
 
 // Newest finds the backup of a guest that is of the latest moment, in a directory or in a plan's folders there, whoever has made it. Its images are
 // named by their disks, and below dir. What can't be read is passed over.
-func Newest(dir *os.Root, guest string) (images map[string]string) {
+func Newest(dir *os.Root, guest string, keys encryption.Keys) (images map[string]string) {
 	var newest time.Time
 	folders, _ := fs.Glob(dir.FS(), guest+".*") // no guest's name is a pattern
 	for _, name := range append(folders, ".") {
@@ -117,7 +120,7 @@ func Newest(dir *os.Root, guest string) (images map[string]string) {
 		if err != nil {
 			continue
 		}
-		w, err := OpenWhole(folder, guest, 0)
+		w, err := OpenWhole(folder, guest, 0, keys)
 		if folder.Close(); err != nil {
 			continue
 		}
@@ -132,10 +135,10 @@ func Newest(dir *os.Root, guest string) (images map[string]string) {
 }
 
 // open opens the images of a backup, by the names of their disks.
-func (w *Whole) open(dir *os.Root, images map[string]string) error {
+func (w *Whole) open(dir *os.Root, images map[string]string, keys encryption.Keys) error {
 	var first *image
 	for _, disk := range slices.Sorted(maps.Keys(images)) {
-		c, err := openChain(dir, images[disk])
+		c, err := openChain(dir, images[disk], keys)
 		if err != nil {
 			return err
 		}

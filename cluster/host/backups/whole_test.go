@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // take makes the first backup of disks in a directory, which describes its guest.
@@ -65,7 +66,7 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 	}
 	defer root.Close()
 	for asked, want := range map[int]int{0: 2, 1: 1} {
-		w, err := OpenWhole(root, "g", asked)
+		w, err := OpenWhole(root, "g", asked, encryption.Keys{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +84,7 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 	}
 	fails := func(guest string, number int, want string) {
 		t.Helper()
-		if _, err := OpenWhole(root, guest, number); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := OpenWhole(root, guest, number, encryption.Keys{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v has no %q", err, want)
 		}
 	}

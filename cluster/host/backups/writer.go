@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
 // writer writes one image. What it is given in any order replaces what the disk had there, at first what the image before has. It has to hear of the
 // whole disk, zeros included.
 type writer struct {
-	file  *os.File
+	file  imageFile
 	size  int64
 	base  *Chain // nil: the image has the whole disk
 	begin []uint64
@@ -181,14 +182,17 @@ func (w *writer) finish(now time.Time, disks int) error {
 	}
 	h := head{size: w.size, time: now, disks: disks, first: w.end, about: w.about}
 	if w.base != nil {
-		h.before, h.of = w.base.images[0].name, w.base.images[0].root
+		h.before, h.of = strings.TrimSuffix(w.base.images[0].name, encryptedSuffix), w.base.images[0].root
 	}
 	first, sums := make([]byte, 0, 8*len(w.begin)), make([]byte, 0, sha256.Size*len(w.sums))
 	for k, at := range w.begin {
 		first, sums = be.AppendUint64(first, at), append(sums, w.sums[k][:]...)
 	}
 	h.counts = h.first + clusters(int64(len(first)))*ClusterBytes
-	var err error
+	_, err := w.file.WriteAt(first, h.first)
+	if err != nil {
+		return err
+	}
 	if h.countClusters, h.sums, err = w.count(h.counts); err != nil {
 		return err
 	}
@@ -198,7 +202,7 @@ func (w *writer) finish(now time.Time, disks int) error {
 	for _, piece := range []struct {
 		b  []byte
 		at int64
-	}{{first, h.first}, {sums, h.sums}, {header, 0}} {
+	}{{sums, h.sums}, {header, 0}} {
 		if _, err := w.file.WriteAt(piece.b, piece.at); err != nil {
 			return err
 		}
@@ -228,6 +232,12 @@ func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
 	}
 	slices.Sort(free)
 	places := make([]byte, 0, 8*blocks)
+	for block := range blocks {
+		places = be.AppendUint64(places, uint64(at+(table+block)*ClusterBytes))
+	}
+	if _, err := w.file.WriteAt(places, at); err != nil {
+		return 0, 0, err
+	}
 	b := make([]byte, ClusterBytes)
 	for block := range blocks {
 		clear(b)
@@ -242,10 +252,8 @@ func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
 		if _, err := w.file.WriteAt(b, lies); err != nil {
 			return 0, 0, err
 		}
-		places = be.AppendUint64(places, uint64(lies))
 	}
-	_, err = w.file.WriteAt(places, at)
-	return int(table), at + (table+blocks)*ClusterBytes, err
+	return int(table), at + (table+blocks)*ClusterBytes, nil
 }
 
 // fits says why an image can't build on those before it; "": it can.

@@ -32,6 +32,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -50,6 +51,8 @@ type Parts struct {
 	IsUp func(a pact.Assignment, watched time.Duration) bool
 	// BootHold returns why a guest must not boot or resume yet, or "". It does not block, and a failover never calls it.
 	BootHold func(pact.Assignment) string
+	// Keys returns the encryption keys. It does not block. nil: there are none.
+	Keys func() encryption.Keys
 }
 
 // Outlook is what this host can't tell of a guest by its own log and disks.
@@ -224,6 +227,7 @@ func (h *Host) forward(p *process.Process) {
 	h.forwarding.Lock()
 	defer h.forwarding.Unlock()
 	if a, ok := h.guest(p.Guest); ok {
+		p.EncryptTo(h.keys().Current)
 		p.Assign(a)
 		h.insert(p, a)
 	}

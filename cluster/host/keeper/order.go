@@ -89,6 +89,9 @@ func (k *Keeper) tellPrimary(o link.Order) error {
 		return errors.New("the primary's process can't be reached")
 	}
 	if o.Kind == link.OrderDump {
+		if o.EncryptTo = k.host.keys().Current; o.EncryptTo != "" && !p.Follows(link.EncryptsMemory) {
+			return process.ErrNoEncryption
+		}
 		return p.Dump(o, k.host.Config.DumpTargets())
 	}
 	p.Give(o)

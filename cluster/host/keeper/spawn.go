@@ -55,6 +55,9 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 	}
 	c.Firmware = link.FirmwareImage(h.Config.Firmware)
 	c.BootFiles = h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
+	if c.MemoryKey, err = h.memoryKey(a.Guest, resumes); err != nil {
+		return nil, err
+	}
 	return h.processes.Start(ctx, c, tell)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Only a guest's process reads the image of a memory, and checks it. The sum beside it tells of damage before a revert has given anything up.
@@ -19,27 +20,36 @@ const memoryFile, sumFile = "memory.img", "memory.sum"
 
 // NewMemory is the image of a guest's memory that is being written.
 type NewMemory struct {
-	file durable.Steady
-	sum  *xxh3.Hasher
+	file     durable.Steady
+	sum      *xxh3.Hasher // of the file, so that verification needs no key
+	stream   io.WriteCloser
+	received bool
 }
 
-// BeginMemory begins one in a directory of Shelf.Begin. Close has to follow.
-func BeginMemory(dir string) (*NewMemory, error) {
+// BeginMemory begins one in a directory of Shelf.Begin. It is encrypted unless key is "". Close has to follow.
+func BeginMemory(dir string, key encryption.PublicKey) (*NewMemory, error) {
 	f, err := os.OpenFile(filepath.Join(dir, memoryFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	return &NewMemory{durable.Steady{File: f}, xxh3.New()}, nil
+	m := &NewMemory{file: durable.Steady{File: f}, sum: xxh3.New()}
+	if m.stream, err = key.Writer(io.MultiWriter(&m.file, m.sum)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return m, nil
 }
 
-func (m *NewMemory) Write(p []byte) (int, error) { return io.MultiWriter(&m.file, m.sum).Write(p) }
+func (m *NewMemory) Write(p []byte) (int, error) {
+	m.received = true
+	return m.stream.Write(p)
+}
 
 // Finish makes it durable.
 func (m *NewMemory) Finish() error {
-	if m.file.Written == 0 {
+	if !m.received {
 		return errors.New("the guest's process did not send its memory")
 	}
-	if err := m.file.File.Sync(); err != nil {
+	if err := errors.Join(m.stream.Close(), m.file.File.Sync()); err != nil {
 		return err
 	}
 	return durable.WriteFile(filepath.Join(filepath.Dir(m.file.File.Name()), sumFile), sumText(m.sum), 0o600)
@@ -72,6 +82,17 @@ func OpenMemory(dir string) (*Memory, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return &Memory{info.Size(), f, sum}, nil
+}
+
+// Restore is CopyTo for a revert. It fails if the key is missing, and encrypts an image from before encryption was enabled.
+func (m *Memory) Restore(ctx context.Context, to io.Writer, keys encryption.Keys, progress func(done, all int64)) error {
+	if !encryption.IsEncrypted(m.file) {
+		return keys.Current.Write(to, func(w io.Writer) error { return m.CopyTo(ctx, w, progress) })
+	}
+	if _, _, err := keys.FileKey(m.file); err != nil {
+		return err
+	}
+	return m.CopyTo(ctx, to, progress)
 }
 
 // CopyTo copies all of it, and fails if that is not what was written.

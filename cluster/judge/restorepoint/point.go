@@ -29,6 +29,7 @@ const (
 	Damaged     Status = "damaged"     // verification failed, for the point or for one that it depends on
 	Unavailable Status = "unavailable" // no host that stores it is reachable
 	Missing     Status = "missing"     // its files have disappeared, or its host has left the cluster
+	Locked      Status = "locked"      // its host lacks the encryption key
 	Remote      Status = "remote"      // it is stored at another site, and can be restored there
 	OtherGuest  Status = "other-guest" // it belongs to a different guest of the same name
 )
@@ -81,6 +82,9 @@ type Point struct {
 	Verified     time.Time `json:"verified,omitzero"`
 	Damage       string    `json:"damage,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`
+	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
+	Encrypted  bool   `json:"encrypted,omitempty"`
+	MissingKey string `json:"missing_key,omitempty"`
 	// Status is set in listings, and is not stored.
 	Status Status `json:"status,omitempty"`
 }
@@ -92,6 +96,8 @@ func (p Point) WithStatus(reachable func(host string) bool) Point {
 		p.Status = Missing
 	case p.Damage != "":
 		p.Status = Damaged
+	case p.MissingKey != "":
+		p.Status = Locked
 	case p.Offsite:
 		p.Status = Remote
 	case !slices.ContainsFunc(p.Hosts, reachable):

@@ -17,7 +17,7 @@ const (
 
 // NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
 func (p Point) NeedsVerification(now time.Time) bool {
-	return p.MissingSince.IsZero() && !p.Offsite && now.Sub(p.Verified).Abs() > VerifyInterval
+	return p.MissingSince.IsZero() && !p.Offsite && p.MissingKey == "" && now.Sub(p.Verified).Abs() > VerifyInterval
 }
 
 // In reports whether the point is in a directory, or in one of its series folders.
@@ -50,6 +50,12 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 		at, here := slot{p.Directory, p.Number}, slices.Contains(p.Hosts, s.Host)
 		switch f, exists := found[at]; {
+		case f.MissingKey != "": // its ID may be unknown
+			if here && len(p.Hosts) > 1 {
+				listed[i] = p.without(s.Host, now)
+			} else if here {
+				listed[i].MissingKey = f.MissingKey
+			}
 		case exists && f.ID == p.ID:
 			listed[i] = p.seen(f, s.Host)
 			delete(found, at)
@@ -61,7 +67,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 	}
 	for _, f := range s.Found {
-		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && s.Adopt(f) {
+		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && f.MissingKey == "" && s.Adopt(f) {
 			f.Hosts = []string{s.Host}
 			listed = append(listed, f)
 		}

@@ -87,6 +87,8 @@ func (p Point) Problem() string {
 		return p.Label() + " is on a host that is unreachable"
 	case Missing:
 		return p.Label() + " has been missing since " + FormatTime(p.MissingSince)
+	case Locked:
+		return p.Label() + " is locked, because encryption key " + p.MissingKey + " is missing: pass its recovery key file to `pollux encryption add-key`"
 	case Remote:
 		return p.Label() + " can only be restored at that site"
 	case OtherGuest:

@@ -56,6 +56,8 @@ type Parts struct {
 	Site      *pki.Site // may be nil
 	// Seals are the troubles with sealed logs; may be nil.
 	Seals func() []alarms.Trouble
+	// Keys are the troubles with encryption keys; may be nil.
+	Keys func() []alarms.Trouble
 	// Busy says what of this host is nearly all in use; may be nil.
 	Busy func() []alarms.Trouble
 }
@@ -104,6 +106,9 @@ func (c *Check) look() []alarms.Trouble {
 	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles())
 	if c.p.Seals != nil {
 		seen = append(seen, c.p.Seals()...)
+	}
+	if c.p.Keys != nil {
+		seen = append(seen, c.p.Keys()...)
 	}
 	if c.p.Busy != nil {
 		seen = append(seen, c.p.Busy()...)

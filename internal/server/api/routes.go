@@ -81,6 +81,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Handover]("/api/v1/session/handover", everyUser, s.handOver, "Create a token that transfers the caller's session to another member"),
 		post[console.ContinueRequest, console.Session]("/api/v1/session/continue", s.continueSession, "Continue a session that another member has handed over"),
 		get[[]console.Receiver]("/api/v1/receivers", readers, s.receivers, "List alert receivers"),
+		get[console.Encryption]("/api/v1/encryption", everyUser, s.encryption, "List the encryption keys and the hosts that lack them"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sites.Greeting, sites.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),
 		post[backups.Parcel, sites.Answer]("/api/v1/deposit/offer", s.deposit(s.offerCopy), "Between sites: offer a copy"),

@@ -151,10 +151,11 @@ var seen = map[string]string{
 
 // looks are the answers to all GET requests of users, empty.
 var looks = map[string]any{
-	"GET /api/v1/receivers": []console.Receiver{},
-	"GET /api/v1/seals":     console.Seals{},
-	"GET /api/v1/tasks":     console.Tasks{},
-	"GET /api/v1/sites":     []console.Site{},
+	"GET /api/v1/receivers":  []console.Receiver{},
+	"GET /api/v1/seals":      console.Seals{},
+	"GET /api/v1/tasks":      console.Tasks{},
+	"GET /api/v1/encryption": console.Encryption{},
+	"GET /api/v1/sites":      []console.Site{},
 
 	"GET /api/v1/guests/{name}/screen":     console.ScreenPicture{},
 	"GET /api/v1/guests/{name}/screenshot": struct{}{}, // a picture

@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // A guest's disks are copied on the host where it does not run, into files that are gone again if that fails. A guest that is stopped gets other
@@ -83,7 +84,7 @@ func TestBackupAndHardware(t *testing.T) {
 			t.Fatalf("%+v, %v", is, err)
 		}
 		for n := range s.Disks {
-			c, err := backups.Open(filepath.Join(dir, fmt.Sprintf("g-disk%d.%d.qcow2", n, i+1)))
+			c, err := backups.Open(filepath.Join(dir, fmt.Sprintf("g-disk%d.%d.qcow2", n, i+1)), encryption.Keys{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // planned is a guest g on a and b with a plan, as the witness sees it.
@@ -203,7 +204,7 @@ func TestBackupPlanOutlastsHosts(t *testing.T) {
 	p.b.stop()
 	killAll(p.b)
 	last := p.made("0001", 2)
-	checked, err := backups.Check(t.Context(), last.Directory, nil)
+	checked, err := backups.Check(t.Context(), last.Directory, nil, encryption.Keys{})
 	if err != nil || len(checked) != 2 || checked[1].Error != "" || last.Host != "a" {
 		t.Errorf("%+v: %+v, %v", last, checked, err)
 	}

@@ -150,6 +150,9 @@ func (f *fake) serve(c *link.Conn, address string) {
 	f.daemons++
 	f.giveUpBackup("the daemon has ended")
 	follows := []string{link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop}
+	if f.cfg.Spec.Cmdline != "unencrypted" {
+		follows = append(follows, link.EncryptsMemory)
+	}
 	if f.cfg.Spec.Cmdline == "stays" { // it never switches over, and its replica move never ends
 		follows = append(follows, link.OrderAhead)
 	}

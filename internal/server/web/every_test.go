@@ -103,6 +103,9 @@ var given = map[string]struct {
 	"POST /api/v1/receivers/{name}/test":      {"/receivers/night/test", nil, "/receivers", `action="/receivers/night/test"`},
 	"POST /api/v1/seals/accept":               {"/seals/accept", url.Values{"member": {"b"}, "reason": {"restored"}}, "/seals", `action="/seals/accept"`},
 	"POST /api/v1/seals/archive":              {"/seals/archive", url.Values{"for": {"visit"}}, "/seals", `action="/seals/archive"`},
+	"POST /api/v1/encryption/enable":          {"/encryption/enable", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/enable"`},
+	"POST /api/v1/encryption/rotate":          {"/encryption/rotate", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/rotate"`},
+	"POST /api/v1/encryption/keys":            {"/encryption/keys", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/keys"`},
 	"POST /api/v1/sites":                      {"/sites", url.Values{"site": {"x"}, "quota": {"1"}}, "/sites", `action="/sites"`},
 	"DELETE /api/v1/sites/{name}":             {"/sites/north/do/remove", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/remove"`},
 	"POST /api/v1/sites/{name}/revoke":        {"/sites/north/do/revoke", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/revoke"`},
@@ -161,6 +164,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site.WithTasks(time.Now())
 		site.WithPool()
 		site.WithRestorePoints("reports")
+		site.Set("/encryption", invented.M{"enabled": g.post != "/encryption/enable"})
 		site.Set("/guests/crashed", crashed)
 		site.Set("/guests/exported", exported)
 		site.Set("/guests/kept", withSnapshot)

@@ -80,6 +80,9 @@ func forms() []form {
 		{path: "/users/{name}/renew", page: "token", order: renewUser},
 		{path: "/users/{name}/remove", order: removeUser},
 		{path: "/seals/accept", order: acceptLog},
+		{path: "/encryption/enable", page: "order", order: takeKey(api.EnableEncryption)},
+		{path: "/encryption/rotate", page: "order", order: takeKey(api.RotateEncryptionKey)},
+		{path: "/encryption/keys", page: "order", order: takeKey(api.AddEncryptionKey)},
 		{path: "/sites", page: "order", order: takeSite},
 		{path: "/sites/{name}/do/{order}", page: "order", order: ofSites.take},
 	}

@@ -43,6 +43,7 @@ func pages() []page {
 		{path: "/account", name: "account", fixed: true, look: lookAccount},
 		{path: "/account/codes", name: "codes", fixed: true, look: lookCodes},
 		{path: "/reports", name: "reports", look: lookReports},
+		{path: "/encryption", name: "encryption", look: lookEncryption},
 		{path: "/sites", name: "sites", look: lookSites},
 		{path: "/sites/{name}", name: "sites", look: lookSites},
 		{path: "/sites/{name}/do/{order}", name: "order", fixed: true, look: ofSites.look},

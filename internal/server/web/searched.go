@@ -149,6 +149,7 @@ func (s *search) pages() ([]thing, error) {
 	for _, l := range []struct{ path, title, about, one string }{
 		{"/users", "Users", "roles and tokens", "user"},
 		{"/receivers", "Receivers", "alarm notifications: alerts by mail, chat, SNMP, syslog", "receiver"},
+		{"/encryption", "Encryption", "recovery keys for backups and memory files", "encryption"},
 		{"/sites", "Sites", "site copies for disaster recovery", "site"},
 	} {
 		var named []struct {

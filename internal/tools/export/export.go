@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -31,6 +32,7 @@ type Options struct {
 	// Since is a file of sums, or an image of a backup, with which the disks are compared. Sums is where theirs go once Program has succeeded. With
 	// neither, nothing is said of changes.
 	Since, Sums string
+	Keys        encryption.Keys // for Since
 	// Program is run while the disks are served; empty: they are served until the context ends.
 	Program        []string
 	Stdout, Stderr io.Writer
@@ -74,7 +76,7 @@ func Prepare(o Options) (_ *Export, err error) {
 		return nil, err
 	}
 	if o.Since != "" {
-		since, err := openEarlier(o.Since, o.Guest)
+		since, err := openEarlier(o.Since, o.Guest, o.Keys)
 		if err != nil {
 			return nil, fmt.Errorf("compare with %s: %w", plain.Shell(o.Since), err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/renameio/v2"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // A file of sums is a zip archive with this comment. It has a member for each disk, by its name, with what backups.Compare has written.
@@ -24,9 +25,9 @@ type earlier interface {
 }
 
 // openEarlier opens an image of a guest's backup, or a file of sums.
-func openEarlier(path, guest string) (earlier, error) {
+func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 	if backups.IsImageName(filepath.Base(path)) {
-		w, err := backups.OpenWholeOf(path, guest)
+		w, err := backups.OpenWholeOf(path, guest, keys)
 		return backup{w}, err
 	}
 	z, err := zip.OpenReader(path)
@@ -70,7 +71,7 @@ func createSums(path string) (*newSums, error) {
 	if backups.IsImageName(filepath.Base(path)) {
 		return nil, errors.New("that name is reserved for a backup image")
 	}
-	if old, err := openEarlier(path, ""); err == nil {
+	if old, err := openEarlier(path, "", encryption.Keys{}); err == nil {
 		old.Close()
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("remove the existing file, or choose another name: %w", err)

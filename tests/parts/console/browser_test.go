@@ -75,6 +75,7 @@ var shown = []struct {
 	{"screen-away", "/guests/pacs/console", func() *invented.Site { return night().Set("/guests/pacs", invented.WithScreen("pacs")) }},
 	{"console-installer", "/guests/pacs/console", func() *invented.Site { return night().WithInstaller("pacs") }},
 	{"receivers", "/receivers", night},
+	{"encryption", "/encryption", night},
 	{"sites", "/sites", night},
 	{"receiver-mail", "/receivers/night", night},
 	{"receiver-webhook", "/new-receiver/webhook", night},

@@ -21,6 +21,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 const (
@@ -62,6 +63,7 @@ type Process struct {
 	orders     []link.Message
 	answers    []link.Answer
 	dump       dump
+	encryptTo  encryption.PublicKey
 	backup     backup
 	scribeSent time.Time
 	drives     [pact.MaxDrives]drive

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir st
 	start := func(namespaces uintptr) (*exec.Cmd, error) {
 		cmd := exec.Command(program[0], append(slices.Clone(program[1:]), "dataplane", "--config", base+configSuffix)...)
 		cmd.Stdout, cmd.Stderr = out, out
-		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules))
+		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules), link.MemoryKeyVariable+"="+hex.EncodeToString(cfg.MemoryKey))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: namespaces}
 		return cmd, cmd.Start()
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // converse keeps a conversation with the process while it lives, until ctx ends: the process listens to the newest connection alone, and
@@ -99,13 +100,13 @@ func (p *Process) send(ctx context.Context, raw net.Conn, conn *link.Conn) {
 	var toldPeer *link.Peer
 	for {
 		p.mu.Lock()
-		a, peer, orders, answers := p.assignment, p.peer, p.orders, p.answers
+		a, peer, orders, answers, key := p.assignment, p.peer, p.orders, p.answers, p.encryptTo
 		p.orders, p.answers = nil, nil
 		p.mu.Unlock()
 		var out []link.Message
 		// Answers after the assignment: what they lead to is known then.
 		if a != nil && a != told {
-			out = append(out, link.Message{Assignment: a})
+			out = append(out, link.Message{Assignment: a, EncryptTo: key})
 			told = a
 		}
 		out = append(out, orders...)
@@ -149,6 +150,16 @@ func (p *Process) Assign(a pact.Assignment) {
 	p.assignment = &a
 	p.mu.Unlock()
 	p.wake()
+}
+
+// ErrNoEncryption refuses what a process would write in plaintext.
+var ErrNoEncryption = errors.New("the guest's process runs an earlier version without encryption: upgrade it with `pollux guest renew`")
+
+// EncryptTo sets the key that is sent with the following assignments.
+func (p *Process) EncryptTo(key encryption.PublicKey) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.encryptTo = key
 }
 
 // Meet tells the process where its twin is.

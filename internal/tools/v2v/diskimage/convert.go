@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -27,6 +28,8 @@ type Options struct {
 	Compress bool   // of the target, where its format can
 	// Raw says that the source of an export is a raw disk, whatever its first bytes look like.
 	Raw bool
+	// Keys decrypt backups.
+	Keys encryption.Keys
 	// Progress hears how much of what has to be read is read, in bytes. Where the work has several steps
 	// it begins again. nil: nobody listens.
 	Progress func(done, total int64)
@@ -167,7 +170,7 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 
 // enter goes on with another image: one that was packed in the first.
 func (p *Prepared) enter(image string, format Format) error {
-	inside, err := openSource(image, format)
+	inside, err := openSource(image, Options{Format: format})
 	if err != nil {
 		return fmt.Errorf("decompressed content: %w", err)
 	}

@@ -33,9 +33,9 @@ func Look(ctx context.Context, path string, format Format) (Info, error) {
 func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	open := openSource
 	if o.Member != "" {
-		open = func(path string, _ Format) (*source, error) { return openDisk(path, o) }
+		open = openDisk
 	}
-	s, err := open(path, o.Format)
+	s, err := open(path, o)
 	if err != nil {
 		return Info{}, fmt.Errorf("inspect %s: %w", path, err)
 	}

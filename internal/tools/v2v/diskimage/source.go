@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -27,6 +28,7 @@ type source struct {
 	packed   *packer // nil: it is not
 	claims   []claim // what a manifest says of it
 	isDevice bool
+	keys     encryption.Keys
 	backup   *backups.Chain // that the image is of, with those that it builds on; nil: it is none
 
 	// Of a file in pieces only. The first one is file.
@@ -37,12 +39,13 @@ type source struct {
 
 // openSource opens an image and finds out what it is, or, with a format, whether it is that. The image is
 // locked against guests of Pollux for as long as it is open.
-func openSource(path string, format Format) (*source, error) {
+func openSource(path string, o Options) (*source, error) {
 	s, err := openFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.look(format); err != nil {
+	s.keys = o.Keys
+	if err := s.look(o.Format); err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -51,7 +54,7 @@ func openSource(path string, format Format) (*source, error) {
 
 // openDisk opens an image, or one of an archive's disks.
 func openDisk(path string, o Options) (*source, error) {
-	s, err := openSource(path, o.Format)
+	s, err := openSource(path, o)
 	if err != nil {
 		return nil, err
 	}
@@ -153,6 +156,14 @@ func usedByQEMU(f *os.File) bool {
 
 // look finds out what the image is, and refuses what can't be taken.
 func (s *source) look(format Format) error {
+	if backups.IsEncryptedName(s.file.Name()) {
+		if err := s.lookForBackup(); err != nil || s.backup != nil {
+			return err
+		}
+	}
+	if format != Raw && encryption.IsEncrypted(s) {
+		return errors.New("it is encrypted with age: give a backup its original name, NAME.N.qcow2.age, or decrypt any other file first")
+	}
 	head := make([]byte, SectorBytes)
 	n, err := s.ReadAt(head, 0)
 	if err != nil && err != io.EOF {
@@ -191,7 +202,10 @@ func (s *source) look(format Format) error {
 // lookForBackup finds out whether an image is a backup of Pollux. Of these the backing files are read, too: each names the sum of the one before, so no
 // stranger can have it name another file.
 func (s *source) lookForBackup() error {
-	b, err := backups.Open(s.file.Name())
+	b, err := backups.Open(s.file.Name(), s.keys)
+	if encryption.Missing(err) != "" {
+		return err
+	}
 	if errors.Is(err, backups.ErrNoBackup) {
 		return nil
 	}

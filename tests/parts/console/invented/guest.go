@@ -30,6 +30,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 	s.Set("/members/a", M{"name": "a", "lost_with_it": []string{"guest pacs runs there alone"}}).Set("/fence/test", M{"host": "a", "agent": "fence_ipmilan", "power": "on"})
 	s.Set("/tokens", M{"token": "pollux-join-1.eyJhIjoiMTAuNzcuMS4xOjc3MDAifQ.Yx7Vn0c", "name": "c", "role": "host", "expires": now.Add(time.Hour)})
 	s.Set("/receivers", receivers(now)).Set("/receivers/night/test", M{"name": "night", "member": "b", "arrived": true})
+	s.Set("/encryption", M{"enabled": true, "keys": []M{{"id": "5d1c0a7be3f24986", "added": now.Add(-900 * time.Hour), "current": true}}})
 	s.Set("/sites", []M{
 		{"name": "north", "from": M{"host": "b", "directory": "/srv/sites"}, "copies": []M{{"guest": "lab", "time": now.Add(-40 * time.Hour), "overdue": true}}},
 		{"name": "south", "to": M{"address": "10.78.1.1:7702"}, "copies": []M{{"guest": "ehr-db", "time": now.Add(-time.Hour), "sending": true, "bytes": 1, "of_bytes": 4}}},
