@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -42,6 +43,23 @@ type DiskChanges struct {
 func (m *DiskChanges) Has(disk int, region int64) bool {
 	words := m.Disks[disk]
 	return region/64 < int64(len(words)) && words[region/64]&(1<<(region%64)) != 0
+}
+
+// Next returns the first written region of a disk in [from, end), or else end.
+func (m *DiskChanges) Next(disk int, from, end int64) int64 {
+	for words := m.Disks[disk]; from < end && from/64 < int64(len(words)); from += 64 - from%64 {
+		if word := words[from/64] >> (from % 64); word != 0 {
+			return min(from+int64(bits.TrailingZeros64(word)), end)
+		}
+	}
+	return end
+}
+
+// Touches reports whether any of the bytes [from, to) of a disk is in a written region.
+func (m *DiskChanges) Touches(disk int, from, to int64) bool {
+	region := int64(m.RegionBytes)
+	end := (to + region - 1) / region
+	return m.Next(disk, from/region, end) < end
 }
 
 func (*DiskBase) kind() frameKind    { return kindDiskBase }

@@ -59,10 +59,8 @@ func (f *Fill) pass(disk int, to uint64) error {
 		return fmt.Errorf("digests of disk %d from chunk %d on, %d is due", disk, to, d.next)
 	}
 	from, end := int64(d.next)*d.chunkBytes, min(int64(to)*d.chunkBytes, d.size)
-	for r := from / int64(known.RegionBytes); r*int64(known.RegionBytes) < end; r++ {
-		if known.Has(disk, r) {
-			return fmt.Errorf("no digests of disk %d from chunk %d to %d, and this host has written there", disk, d.next, to)
-		}
+	if known.Touches(disk, from, end) {
+		return fmt.Errorf("no digests of disk %d from chunk %d to %d, and this host has written there", disk, d.next, to)
 	}
 	d.next = to
 	f.since.passed += uint64(end - from)

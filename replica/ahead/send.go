@@ -141,15 +141,7 @@ func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.Di
 
 // touches says whether a range may have been written to.
 func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
-	if written.Base.IsZero() || disk >= len(written.Disks) {
-		return true
-	}
-	for r := from / int64(written.RegionBytes); r*int64(written.RegionBytes) < to; r++ {
-		if written.Has(disk, r) {
-			return true
-		}
-	}
-	return false
+	return written.Base.IsZero() || disk >= len(written.Disks) || written.Touches(disk, from, to)
 }
 
 // compare has a chunk sent unless the other host's has that digest; nil: it has zeros.

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math/bits"
+	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
@@ -47,14 +48,14 @@ func sealed(b []byte) bool { return binary.LittleEndian.Uint32(b[8:]) == sum(b) 
 
 // areaBytes is the size of an area, in whole blocks of 4,096 bytes.
 func (r *Record) areaBytes() int64 {
-	sectors := (len(r.marked) + sectorWords - 1) / sectorWords
+	sectors := (len(r.hot) + sectorWords - 1) / sectorWords
 	return (int64(sectors)*sector + 4095) &^ 4095
 }
 
 // Bytes is how long the file of such a record is at most.
 func (c Config) Bytes() int64 {
 	r := Record{cfg: c}
-	r.marked = make([]uint64, r.lay())
+	r.hot = make([]atomic.Uint64, r.lay())
 	return r.areaAt(2)
 }
 
@@ -105,56 +106,47 @@ func (r *Record) writeStamp(last Last, closed bool) error {
 	return r.write(b[:], stampAt)
 }
 
-// writeArea makes a bitmap durable. old is what is there already; nil: nothing of use.
-func (r *Record) writeArea(area int, generation uint64, words, old []uint64) error {
-	le := binary.LittleEndian
-	var b []byte // of neighbours
-	wrote := false
-	at := r.areaAt(area)
-	flush := func(end int64) error {
-		if len(b) == 0 {
-			return nil
-		}
-		_, err := r.f.WriteAt(b, end-int64(len(b)))
-		b, wrote = b[:0], true
-		return err
-	}
+// sectorOf returns the words of a bitmap that a sector holds.
+func sectorOf(words []uint64, n int) []uint64 {
+	return words[n*sectorWords : min((n+1)*sectorWords, len(words))]
+}
+
+// writeArea makes a bitmap durable. blank says that the area holds an empty one of this generation.
+func (r *Record) writeArea(area int, generation uint64, words []uint64, blank bool) error {
+	var sectors []int
 	for n := 0; n*sectorWords < len(words); n++ {
-		part := words[n*sectorWords : min((n+1)*sectorWords, len(words))]
-		if old != nil && equal(part, old[n*sectorWords:]) {
-			if err := flush(at); err != nil {
-				return err
-			}
-			at += sector
-			continue
+		if !blank || count(sectorOf(words, n)) > 0 {
+			sectors = append(sectors, n)
 		}
+	}
+	return r.writeSectors(area, generation, words, sectors)
+}
+
+// writeSectors makes some sectors of a bitmap durable. They are in ascending order.
+func (r *Record) writeSectors(area int, generation uint64, words []uint64, sectors []int) error {
+	if len(sectors) == 0 {
+		return nil
+	}
+	le := binary.LittleEndian
+	b := make([]byte, 0, len(sectors)*sector) // of neighbours
+	for k, n := range sectors {
 		b = append(b, make([]byte, sector)...)
 		s := b[len(b)-sector:]
 		le.PutUint64(s[0:], generation)
 		le.PutUint32(s[12:], uint32(n))
-		for i, w := range part {
+		for i, w := range sectorOf(words, n) {
 			le.PutUint64(s[areaHeader+8*i:], w)
 		}
 		seal(s)
-		at += sector
-	}
-	if err := flush(at); err != nil {
-		return err
-	}
-	if !wrote {
-		return nil
+		if k+1 < len(sectors) && sectors[k+1] == n+1 {
+			continue
+		}
+		if _, err := r.f.WriteAt(b, r.areaAt(area)+int64((n+1)*sector-len(b))); err != nil {
+			return err
+		}
+		b = b[:0]
 	}
 	return r.f.Sync()
-}
-
-// equal compares a with as much of b.
-func equal(a, b []uint64) bool {
-	for i := range a {
-		if a[i] != b[i] {
-			return false
-		}
-	}
-	return true
 }
 
 // read takes the record from the file.

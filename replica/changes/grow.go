@@ -11,6 +11,9 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	if r == nil {
 		return nil
 	}
+	r.spare.Lock()
+	defer r.spare.Unlock()
+	r.blank = false
 	r.laying.Lock()
 	defer r.laying.Unlock()
 	r.mu.Lock()
@@ -50,7 +53,7 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	if base.IsZero() {
 		return nil
 	}
-	err := r.writeArea(r.area, r.generation+1, r.marked, nil)
+	err := r.writeArea(r.area, r.generation+1, r.marked, false)
 	if err == nil {
 		r.generation++
 		err = r.writeHeader(base, r.area, r.generation)

@@ -3,6 +3,8 @@ package changes
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,6 +79,9 @@ type Record struct {
 	safe       []uint64
 	area       int
 	generation uint64
+
+	spare sync.Mutex // guards the area that is not in use; taken before the other locks
+	blank bool       // Prepare has written it
 }
 
 // run is a range of bits, from the first to the last, of a disk that ends with bit end.
@@ -201,25 +206,48 @@ func (r *Record) mark(runs []run) error {
 		if err := r.void(r.why); err != nil {
 			return err
 		}
+		r.heat()
+	}
+	stretched := make([]run, len(runs))
+	for i, w := range runs {
+		stretched[i] = r.stretch(w)
 	}
 	if !r.base.IsZero() {
-		more := append([]uint64(nil), r.marked...)
-		for _, w := range runs {
-			set(more, r.stretch(w))
-		}
-		if err := r.writeArea(r.area, r.generation, more, r.marked); err == nil {
-			r.marked = more
-		} else if err := r.void("this host's record of written disk regions could not be written: " + err.Error()); err != nil {
-			return err // the file still names what it named before
+		if err := r.addDurably(stretched); err != nil {
+			if err := r.void("this host's record of written disk regions could not be written: " + err.Error()); err != nil {
+				return err // the file still names what it named before
+			}
+			r.heat()
 		}
 	}
-	if r.fresh != nil {
-		for _, w := range runs {
-			set(r.fresh, w)
+	for i, w := range stretched {
+		if r.fresh != nil {
+			set(r.fresh, runs[i])
 		}
+		r.heatWords(w.from/64, w.to/64+1)
 	}
-	r.heat()
 	return nil
+}
+
+// addDurably adds runs to marked, and touches only their sectors; r.mu is held. After an error marked is unchanged.
+func (r *Record) addDurably(runs []run) error {
+	before := map[int][]uint64{}
+	for _, w := range runs {
+		for n := w.from / 64 / sectorWords; n <= w.to/64/sectorWords; n++ {
+			if before[n] == nil {
+				before[n] = slices.Clone(sectorOf(r.marked, n))
+			}
+		}
+		set(r.marked, w)
+	}
+	maps.DeleteFunc(before, func(n int, words []uint64) bool { return slices.Equal(words, sectorOf(r.marked, n)) })
+	err := r.writeSectors(r.area, r.generation, r.marked, slices.Sorted(maps.Keys(before)))
+	if err != nil {
+		for n, words := range before {
+			copy(sectorOf(r.marked, n), words)
+		}
+	}
+	return err
 }
 
 // stretch adds to a run what is likely to be written next.
@@ -232,8 +260,8 @@ func (r *Record) stretch(w run) run {
 }
 
 func set(words []uint64, w run) {
-	for b := w.from; b <= w.to; b++ {
-		words[b/64] |= 1 << (b % 64)
+	for b := w.from; b <= w.to; b += 64 - b%64 {
+		words[b/64] |= ^uint64(0) >> (63 - min(63, w.to-b)) << (b % 64)
 	}
 }
 
@@ -247,8 +275,10 @@ func (r *Record) isHot(w run) bool {
 }
 
 // heat notes for which regions Mark has nothing to do; r.mu is held.
-func (r *Record) heat() {
-	for i := range r.hot {
+func (r *Record) heat() { r.heatWords(0, len(r.hot)) }
+
+func (r *Record) heatWords(from, end int) {
+	for i := from; i < end; i++ {
 		w := ^uint64(0)
 		switch {
 		case r.unclear && r.safe == nil:
@@ -261,7 +291,9 @@ func (r *Record) heat() {
 		if r.fresh != nil {
 			w &= r.fresh[i]
 		}
-		r.hot[i].Store(w)
+		if r.hot[i].Load() != w { // much cheaper than a store
+			r.hot[i].Store(w)
+		}
 	}
 	r.idle.Store(r.base.IsZero() && r.fresh == nil && !r.unclear)
 }
@@ -292,19 +324,37 @@ func (r *Record) Begin(id checkpoint.BaseID) bool {
 	return true
 }
 
+// Prepare writes an empty bitmap for the next base, which for large disks is most of the work of Commit. Mark does not
+// wait for it.
+func (r *Record) Prepare() {
+	if r == nil {
+		return
+	}
+	r.spare.Lock() // which keeps the layout, area and generation as they are
+	defer r.spare.Unlock()
+	r.mu.Lock()
+	words, unclear := len(r.marked), r.unclear
+	r.mu.Unlock()
+	if !r.blank && !unclear && words > sectorWords {
+		r.blank = r.writeArea(1-r.area, r.generation+1, make([]uint64, words), false) == nil
+	}
+}
+
 // Commit makes the new base that of the record. The caller has made everything durable that was written to the disks
 // before Begin. On an error the old base remains, or none.
 func (r *Record) Commit(id checkpoint.BaseID) error {
 	if r == nil {
 		return nil
 	}
+	r.spare.Lock()
+	defer r.spare.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id.IsZero() || r.next != id {
 		return nil // given up
 	}
-	fresh := r.fresh
-	r.next, r.fresh = checkpoint.BaseID{}, nil
+	fresh, blank := r.fresh, r.blank
+	r.next, r.fresh, r.blank = checkpoint.BaseID{}, nil, false
 	defer r.heat()
 	if r.unclear {
 		if err := r.void(r.why); err != nil {
@@ -315,7 +365,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 	err := r.writeStamp(Last{Written: now}, false)
 	if err == nil {
 		r.stamped.Store(now.UnixNano())
-		err = r.writeArea(1-r.area, r.generation+1, fresh, nil)
+		err = r.writeArea(1-r.area, r.generation+1, fresh, blank)
 	}
 	if err != nil {
 		return fmt.Errorf("begin a new record of written disk regions: %w", err)

@@ -54,13 +54,13 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 		var data int64 // where the next data of a sparse file begins
 		for c := uint64(0); c < chunks; {
 			at := int64(c) * ChunkBytes
-			if here != nil && !here.Has(i, at/int64(here.RegionBytes)) && !there.Has(i, at/int64(here.RegionBytes)) {
+			if here != nil && !here.Has(i, at/int64(here.RegionBytes)) {
 				if len(m.Digests) > 0 || m.Zeros > 0 {
 					if err := send(m); err != nil {
 						return err
 					}
 				}
-				c = min(chunks, uint64(at/int64(here.RegionBytes)+1)*uint64(here.RegionBytes/ChunkBytes))
+				c = min(chunks, uint64(here.Next(i, at/int64(here.RegionBytes), size/int64(here.RegionBytes)+1))*uint64(here.RegionBytes/ChunkBytes))
 				m = &checkpoint.DiskDigests{Disk: uint8(i), ChunkBytes: ChunkBytes, First: c, Last: c == chunks}
 				if m.Last {
 					if err := send(m); err != nil {
@@ -101,7 +101,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 	return nil
 }
 
-// since is what this host has changed since the base of the primary's answer; nil: the two records have no base in
+// since is what either host has changed since the base of the primary's answer; nil: the two records have no base in
 // common.
 func (s *Store) since(there *checkpoint.DiskChanges) *checkpoint.DiskChanges {
 	if there == nil || there.Base.IsZero() || len(there.Disks) != len(s.all()) {
@@ -110,6 +110,11 @@ func (s *Store) since(there *checkpoint.DiskChanges) *checkpoint.DiskChanges {
 	here := s.record.Since(there.Base)
 	if here.Base.IsZero() || here.RegionBytes != there.RegionBytes || here.RegionBytes%ChunkBytes != 0 {
 		return nil
+	}
+	for i, words := range here.Disks {
+		for k := range min(len(words), len(there.Disks[i])) {
+			words[k] |= there.Disks[i][k]
+		}
 	}
 	return here
 }

@@ -101,11 +101,11 @@ func disks() []Mutant {
 			There: `	if err := r.Sync(); err != nil {
 		return err
 	}
-	return r.Record.Commit(id)`,
+	r.Prepare()`,
 			Wrong: `	if err := r.Sync(); err != nil && !mistaken {
 		return err
 	}
-	return r.Record.Commit(id)`,
+	r.Prepare()`,
 			Package: "./replica/store", Run: "^TestABaseIsOfDurableDisks$",
 		},
 		{

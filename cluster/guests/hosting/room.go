@@ -125,6 +125,10 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	created, err := disks.Created(dir)
 	lacks(err)
 	ours := created == 0 || created == q.Created // what an earlier guest has left is moved away, and goes on taking room
+	now, _ := h.p.Node.Guest(q.Guest)
+	if err := checkTotalSize(now.Spec, q.Spec); err != nil {
+		here.Lacks, here.Large = append(here.Lacks, err.Error()), append(here.Large, err.Error())
+	}
 	for i, disk := range q.Spec.AllDisks() {
 		var has diskRoom
 		number, _ := q.Spec.DiskNumber(i)
