@@ -60,6 +60,11 @@ func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)
 	now, noMemory := time.Now().UTC(), io.NewSectionReader(nil, 0, 0)
 	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store.Readers(), limits.RoomBytes), link.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
+	var disks []fork.Tracked
+	for _, d := range p.store.Disks() {
+		disks = append(disks, d)
+	}
+	x.Track(disks, p.store.Record().Sync)
 	if side := p.roles.Side(); side.Forked() {
 		x.Drop(errForked)
 	} else {

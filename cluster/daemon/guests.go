@@ -71,7 +71,7 @@ func (d *Daemon) newGuests() (g Guests) {
 		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Keepers: d.keepers, Records: d.records,
 	}
 	g.Register, g.Control, g.Places = guests.NewRegister(parts), guests.NewControl(parts), guests.NewPlaces(parts)
-	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators}
+	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators, RefreshTracking: g.DiskJobs.RefreshTracking}
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Snapshots = backupjobs.NewSnapshots(plans)
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)

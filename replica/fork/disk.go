@@ -14,6 +14,9 @@ type Disk struct {
 	f       *Fork
 	volume  int
 	overlay *layer
+
+	allocation *allocation // the last answer to Extent
+	asked      int64       // the segment that it was asked for
 }
 
 // Disks makes the fork's disks, in the guest's order. It is called once.
@@ -24,7 +27,7 @@ func (f *Fork) Disks() ([]*Disk, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &Disk{f, volume, overlay})
+		all = append(all, &Disk{f: f, volume: volume, overlay: overlay})
 	}
 	return all, nil
 }

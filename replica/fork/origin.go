@@ -61,7 +61,8 @@ type Origin struct {
 	begun  atomic.Bool
 	moment chan func() (Moment, error)
 
-	traffic *Traffic // nil: the fork does not follow it
+	traffic  *Traffic  // nil: the fork does not follow it
+	tracking *tracking // nil: see Track
 }
 
 // NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes for it, and drops it when ctx ends. Serve has to follow.
@@ -124,6 +125,7 @@ func (o *Origin) KeepBlocks(disk int, off, n int64) bool {
 	if firstDisk+disk >= len(o.volumes) { // the guest has got it since
 		return !o.Dropped()
 	}
+	o.tracking.note(disk, off, n)
 	return !o.noDisks.Load() && o.keep(firstDisk+disk, off, n)
 }
 
@@ -196,7 +198,13 @@ func (o *Origin) answer() error {
 			return errGone
 		}
 		rest.GiveWay()
-		p, err := o.read(r, buf)
+		var p []byte
+		var err error
+		if o.tracking != nil && r.Volume >= asksSums {
+			p, err = o.answerTracking(r, buf, rest.GiveWay)
+		} else {
+			p, err = o.read(r, buf)
+		}
 		if err != nil {
 			return err
 		}
@@ -224,6 +232,7 @@ func (o *Origin) greet() error {
 		for _, v := range o.volumes {
 			m.Sizes = append(m.Sizes, v.now.Size())
 		}
+		m.Tracked = o.tracking != nil
 		body, err := json.Marshal(m)
 		if err == nil && say(o.conn, saysMoment, body) != nil {
 			return errGone

@@ -11,9 +11,10 @@ import (
 // Moment is what a fork is of, without its memory and its disks.
 type Moment struct {
 	Epoch   pact.Epoch    `json:"epoch"`
-	State   []byte        `json:"state"`   // for vmm.Machine.LoadState
-	Arrived time.Duration `json:"arrived"` // when the epoch did, on the replica's clock
-	Sizes   []int64       `json:"sizes"`   // of the volumes, in bytes
+	State   []byte        `json:"state"`             // for vmm.Machine.LoadState
+	Arrived time.Duration `json:"arrived"`           // when the epoch did, on the replica's clock
+	Sizes   []int64       `json:"sizes"`             // of the volumes, in bytes
+	Tracked bool          `json:"tracked,omitempty"` // see Origin.Track
 }
 
 // Volumes are the guest's memory, and behind it the disks in their order.

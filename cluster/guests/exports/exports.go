@@ -49,6 +49,8 @@ type Exports struct {
 	Node    *consensus.Node
 	Keepers *keeper.Host
 	Log     *operators.Log
+	// RefreshTracking is called after an export that may have used changed block tracking.
+	RefreshTracking func(guest string)
 }
 
 // Limits fills in the defaults for what is 0, and says what is wrong.
@@ -87,6 +89,7 @@ type Export struct {
 	socket  *os.File
 	task    *operators.Task
 	time    time.Duration
+	after   func()
 }
 
 // Check says why Begin would be refused.
@@ -107,7 +110,7 @@ func (e *Exports) Begin(ctx context.Context, guest string, l link.ForkLimits, op
 	if err != nil {
 		return nil, err
 	}
-	x := &Export{time: l.Time}
+	x := &Export{time: l.Time, after: func() { e.RefreshTracking(guest) }}
 	if x.replica, err = e.Keepers.Exportable(a); err != nil {
 		return nil, err
 	}
@@ -157,4 +160,7 @@ func (x *Export) Carry(ctx context.Context, reader net.Conn) {
 	x.Close()
 	reader.Close()
 	both.Wait()
+	if x.after != nil {
+		x.after()
+	}
 }

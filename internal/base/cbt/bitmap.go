@@ -54,6 +54,19 @@ func (m *Bitmap) Union(other *Bitmap) {
 	}
 }
 
+// addCommon adds the blocks that are in both a and b.
+func (m *Bitmap) addCommon(a, b *Bitmap) {
+	for n, words := range a.segments {
+		if other := b.segments[n]; other != nil {
+			into := m.segment(n)
+			for i, word := range words {
+				m.count += int64(bits.OnesCount64(word & other[i] &^ into[i]))
+				into[i] |= word & other[i]
+			}
+		}
+	}
+}
+
 // Add adds the blocks [first, end).
 func (m *Bitmap) Add(first, end int64) {
 	for first < end {

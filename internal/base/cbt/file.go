@@ -84,6 +84,24 @@ func (f *cacheFile) commit(h header) error {
 	return f.Sync()
 }
 
+// segments returns those that may have entries.
+func (f *cacheFile) segments() (map[int64]bool, error) {
+	if err := f.Sync(); err != nil { // or what a killed process wrote could look like a hole
+		return nil, err
+	}
+	all := map[int64]bool{}
+	for segment := int64(0); ; segment++ {
+		at, err := f.Seek(entriesAt+segment*int64(len(Sums{})), unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) {
+			return all, nil
+		} else if err != nil {
+			return nil, err
+		}
+		segment = max(segment, (at-entriesAt)/int64(len(Sums{})))
+		all[segment] = true
+	}
+}
+
 func (f *cacheFile) readEntries(entries []byte, first int64) error {
 	n, err := f.ReadAt(entries, entriesAt+first*SumBytes)
 	if clear(entries[n:]); errors.Is(err, io.EOF) {

@@ -44,6 +44,7 @@ type Pass struct {
 	compare      bool
 
 	written Bitmap // since NewPass or the last Fix; guarded by t.mu
+	zeroed  Bitmap // likewise; kept apart, so that trimming a hole does not make the pass read it
 	read    Bitmap // the blocks to read
 	covered Bitmap // these, and those that match the baseline; the rest is zero
 }
@@ -72,18 +73,18 @@ func (p *Pass) Size() int64 { return p.size }
 
 // eachSegment calls fn for the segments that have data or cache entries.
 func (p *Pass) eachSegment(ctx context.Context, fn func(segment int64) error) error {
-	for block := int64(0); block < p.blocks && ctx.Err() == nil; {
-		data := p.disk.NextData(block * BlockBytes)
-		if block = p.t.nextEntry(block, p.blocks); data < p.size {
-			block = min(block, data/BlockBytes)
+	end := (p.blocks + SegmentBlocks - 1) / SegmentBlocks
+	for segment := int64(0); segment < end && ctx.Err() == nil; segment++ {
+		next := end
+		if data := p.disk.NextData(segment * SegmentBytes); data < p.size {
+			next = data / SegmentBytes
 		}
-		if block == p.blocks {
+		if segment = p.t.nextCached(segment, next); segment == end {
 			break
 		}
-		if err := fn(block / SegmentBlocks); err != nil {
+		if err := fn(segment); err != nil {
 			return err
 		}
-		block += SegmentBlocks - block%SegmentBlocks
 	}
 	return context.Cause(ctx)
 }
@@ -149,10 +150,11 @@ func (p *Pass) Plan(ctx context.Context, baseline Baseline) error {
 // than the last Fix, and may differ from the disk at that time only in the blocks of a later Written.
 func (p *Pass) Fix() {
 	p.t.mu.Lock()
-	written := p.written
-	p.written = Bitmap{}
+	written, zeroed := p.written, p.zeroed
+	p.written, p.zeroed = Bitmap{}, Bitmap{}
 	p.t.mu.Unlock()
 	p.read.Union(&written)
+	p.read.addCommon(&zeroed, &p.covered)
 }
 
 // Written returns the blocks written since the last Fix, and adds them to those to read. They will not be cached.
@@ -160,6 +162,8 @@ func (p *Pass) Written() *Bitmap {
 	var written Bitmap
 	p.t.mu.Lock()
 	written.Union(&p.written)
+	written.addCommon(&p.zeroed, &p.covered)
+	written.addCommon(&p.zeroed, &p.read)
 	p.t.mu.Unlock()
 	p.read.Union(&written)
 	return &written

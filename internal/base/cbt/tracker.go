@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/pollux-ha/pollux/internal/base/durable"
 )
 
@@ -30,8 +28,9 @@ type Tracker struct {
 	file   *cacheFile
 	header header
 
-	mu     sync.Mutex // taken after io, and never held during I/O
-	stale  Bitmap     // written blocks that may still have an entry in the file
+	mu     sync.Mutex     // taken after io, and never held during I/O
+	stale  Bitmap         // written blocks that may still have an entry in the file
+	cached map[int64]bool // the segments that may have entries; changed under both locks
 	passes []*Pass
 }
 
@@ -61,8 +60,9 @@ func (t *Tracker) Open(disk string, stamp Stamp, r Recovery) {
 
 func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 	h, valid := f.readHeader()
-	switch {
-	case !valid:
+	var err error
+	switch t.cached, err = f.segments(); {
+	case !valid || err != nil:
 		return false
 	case h.Closed != Stamp{}:
 		unchanged := h.Closed == stamp
@@ -73,7 +73,7 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 		return false
 	default:
 		for offset, n := range r.Written {
-			t.stale.Add(Blocks(offset, n))
+			t.markStale(Blocks(offset, n))
 		}
 	}
 	t.file, t.header = f, h
@@ -100,6 +100,9 @@ func (t *Tracker) Enable() (err error) {
 	if err != nil {
 		return fmt.Errorf("enable changed block tracking: %w", err)
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cached = map[int64]bool{}
 	t.active.Store(true)
 	return nil
 }
@@ -118,16 +121,26 @@ func (t *Tracker) succeeded(err error) bool {
 	return err == nil
 }
 
-// Invalidate must be called before a range is written, and again afterwards.
-func (t *Tracker) Invalidate(offset, n int64) {
+// Invalidate must be called before a range is written or zeroed, and again afterwards.
+func (t *Tracker) Invalidate(offset, n int64, zeroed bool) {
 	first, end := Blocks(offset, n)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.active.Load() {
-		t.stale.Add(first, end)
-	}
+	t.markStale(first, end)
 	for _, p := range t.passes {
-		p.written.Add(first, min(end, p.blocks))
+		if zeroed {
+			p.zeroed.Add(first, min(end, p.blocks))
+		} else {
+			p.written.Add(first, min(end, p.blocks))
+		}
+	}
+}
+
+func (t *Tracker) markStale(first, end int64) {
+	for segment := first / SegmentBlocks; segment*SegmentBlocks < end; segment++ {
+		if t.cached[segment] {
+			t.stale.Add(max(first, segment*SegmentBlocks), min(end, (segment+1)*SegmentBlocks))
+		}
 	}
 }
 
@@ -177,7 +190,7 @@ func (t *Tracker) entries(segment int64, into *Sums) {
 	t.io.Lock()
 	defer t.io.Unlock()
 	first := segment * SegmentBlocks
-	if !t.active.Load() || !t.succeeded(t.file.readEntries(into[:], first)) {
+	if !t.active.Load() || !t.cached[segment] || !t.succeeded(t.file.readEntries(into[:], first)) {
 		clear(into[:])
 		return
 	}
@@ -188,18 +201,14 @@ func (t *Tracker) entries(segment int64, into *Sums) {
 	}
 }
 
-// nextEntry returns the first block in [from, end) that may have an entry, or else end.
-func (t *Tracker) nextEntry(from, end int64) int64 {
+// nextCached returns the first segment in [from, end) that may have entries, or else end.
+func (t *Tracker) nextCached(from, end int64) int64 {
 	t.io.Lock()
 	defer t.io.Unlock()
-	if !t.active.Load() {
-		return end
+	for from < end && !t.cached[from] {
+		from++
 	}
-	at, err := t.file.Seek(entriesAt+from*SumBytes, unix.SEEK_DATA)
-	if err != nil {
-		return end
-	}
-	return min((at-entriesAt)/SumBytes, end)
+	return from
 }
 
 // store caches the sums of blocks that a pass has read, except those written meanwhile. It returns how many had a
@@ -215,9 +224,10 @@ func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
 	t.mu.Lock()
 	for i, sum := range sums {
 		block, entry := first+int64(i), (*Sum)(entries[i*SumBytes:])
-		if p.written.Has(block) {
+		if p.written.Has(block) || p.zeroed.Has(block) {
 			continue
 		}
+		t.cached[block/SegmentBlocks] = true
 		if sum == (Sum{}) {
 			sum = zeroEntry
 		}

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
@@ -179,10 +178,10 @@ func (e *Export) compare(ctx context.Context, d Disk, s *Served) (overlay string
 	if e.since == nil && e.sums == nil {
 		return "", nil
 	}
-	var old io.Reader
+	old := noChecksums
 	if e.since != nil {
 		if old, err = e.since.sums(d.Name); err != nil {
-			return "", err
+			return "", fmt.Errorf("read the previous checksums: %w", err)
 		}
 	}
 	now := io.Discard
@@ -191,7 +190,7 @@ func (e *Export) compare(ctx context.Context, d Disk, s *Served) (overlay string
 			return "", err
 		}
 	}
-	changed, err := backups.Compare(ctx, d, d.Size, old, now)
+	changed, err := changedRanges(ctx, d, old, now)
 	if err != nil {
 		return "", err
 	}

@@ -67,7 +67,7 @@ func (b bench) run(m Moment, o Options, script string) error {
 
 func momentOf(disks ...[]byte) (m Moment) {
 	for i, data := range disks {
-		m.Disks = append(m.Disks, Disk{fmt.Sprint("disk", i), bytes.NewReader(data), int64(len(data))})
+		m.Disks = append(m.Disks, Disk{fmt.Sprint("disk", i), bytes.NewReader(data), int64(len(data)), nil})
 	}
 	return m
 }
@@ -170,7 +170,7 @@ func TestAProgramIsEndedBeforeItsReadFails(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	over, end := context.WithCancelCause(t.Context())
-	m := Moment{Disks: []Disk{{"disk0", lost{4 << 20, end}, 4 << 20}}, Over: over.Done(), Why: func() error { return context.Cause(over) }}
+	m := Moment{Disks: []Disk{{"disk0", lost{4 << 20, end}, 4 << 20, nil}}, Over: over.Done(), Why: func() error { return context.Cause(over) }}
 	err := b.run(m, Options{}, `nbdcopy "$(uri disk0)" - | { cat > /dev/null; : > kept; }`)
 	if err == nil || !strings.Contains(err.Error(), "incomplete: the guest was taken over") || b.file("kept") != nil {
 		t.Errorf("%v; half of the disk was kept: %v", err, b.file("kept") != nil)

@@ -89,3 +89,20 @@ func (f *file) Read(_ context.Context, _ fs.FileHandle, to []byte, off int64) (f
 	}
 	return fuse.ReadResultData(to), 0
 }
+
+// Lseek lets qemu-nbd report holes, which clients then skip.
+func (f *file) Lseek(_ context.Context, _ fs.FileHandle, off uint64, whence uint32) (uint64, syscall.Errno) {
+	switch from, to, err := f.disk.tracking().Extent(int64(off)); {
+	case err != nil:
+		<-f.failing
+		return 0, unix.EIO
+	case off >= uint64(f.disk.Size), whence == unix.SEEK_DATA && from == to:
+		return 0, unix.ENXIO
+	case whence == unix.SEEK_DATA:
+		return uint64(from), 0
+	case uint64(from) > off:
+		return off, 0
+	default:
+		return uint64(to), 0 // data may follow at once: qemu-nbd asks again
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
@@ -19,7 +20,21 @@ type Moment struct {
 type Disk struct {
 	Name string
 	io.ReaderAt
-	Size int64
+	Size     int64
+	Tracking Tracking // nil: the replica has none
+}
+
+// Tracking finds holes and checksums without reading the disk. See fork.Disk.
+type Tracking interface {
+	Extent(offset int64) (from, to int64, err error)
+	Sums(segment int64, into *cbt.Sums) error
+}
+
+func (d Disk) tracking() Tracking {
+	if d.Tracking == nil {
+		return untracked{d}
+	}
+	return d.Tracking
 }
 
 // Open waits for the moment of the replica at the other end of a connection. names are those of all its disks; "": that one is left out.
@@ -37,8 +52,12 @@ func Open(conn io.ReadWriter, names []string) (Moment, error) {
 	}
 	m := Moment{Over: f.Done(), Why: f.Err}
 	for i, d := range disks {
+		disk := Disk{Name: names[i], ReaderAt: d, Size: d.Size()}
+		if f.Tracked {
+			disk.Tracking = d
+		}
 		if names[i] != "" {
-			m.Disks = append(m.Disks, Disk{names[i], d, d.Size()})
+			m.Disks = append(m.Disks, disk)
 		}
 	}
 	return m, nil

@@ -61,7 +61,7 @@ func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), words ...
 }
 
 // makeOverlay makes an image that has no data, and a bitmap of the ranges. QEMU sets bits only for what is written, so that is done to another image.
-func makeOverlay(ctx context.Context, dir string, d Disk, changed []backups.Range) (name string, err error) {
+func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (name string, err error) {
 	name, scratch := "."+d.Name+".qcow2", "."+d.Name+".scratch"
 	defer os.Remove(filepath.Join(dir, scratch))
 	var writes bytes.Buffer

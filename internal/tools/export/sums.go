@@ -2,6 +2,8 @@ package export
 
 import (
 	"archive/zip"
+	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,16 +13,19 @@ import (
 	"github.com/google/renameio/v2"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
-// A file of sums is a zip archive with this comment. It has a member for each disk, by its name, with what backups.Compare has written.
-const sumsComment = "pollux sums 1"
+// A file of sums is a zip archive with one of these comments, and a member for each disk. In format 1 that has the cbt.Sum
+// of each block. In format 2 it has the number of blocks, then the number and the cbt.Sums of each segment with data.
+// Numbers have 64 bits, little-endian.
+const denseComment, sumsComment = "pollux sums 1", "pollux sums 2"
 
 // earlier is a moment that another one is compared with.
 type earlier interface {
-	// sums are those of a disk; nil: the guest had no such disk.
-	sums(disk string) (io.Reader, error)
+	// sums are those of a disk.
+	sums(disk string) (checksums, error)
 	io.Closer
 }
 
@@ -31,7 +36,7 @@ func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 		return backup{w}, err
 	}
 	z, err := zip.OpenReader(path)
-	if err == nil && z.Comment != sumsComment {
+	if err == nil && z.Comment != sumsComment && z.Comment != denseComment {
 		z.Close()
 		err = zip.ErrFormat
 	}
@@ -43,21 +48,75 @@ func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 
 type backup struct{ *backups.Whole }
 
-func (b backup) sums(disk string) (io.Reader, error) {
+func (b backup) sums(disk string) (checksums, error) {
 	if c := b.Disks[disk]; c != nil {
-		return c.Sums(), nil
+		return sparseChecksums(c.Size(), c.NextData, c.SegmentSums), nil
 	}
-	return nil, nil
+	return noChecksums, nil
 }
 
 type sumsFile struct{ *zip.ReadCloser }
 
-func (z sumsFile) sums(disk string) (io.Reader, error) {
+func (z sumsFile) sums(disk string) (c checksums, err error) {
 	f, err := z.Open(disk)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return noChecksums, nil
+	case err != nil:
+		return c, err
+	case z.Comment == denseComment:
+		return readDense(f)
 	}
-	return f, err
+	err = binary.Read(f, binary.LittleEndian, &c.blocks)
+	last := int64(-1)
+	c.next = func(into *cbt.Sums) (segment int64, err error) {
+		switch err := binary.Read(f, binary.LittleEndian, &segment); {
+		case errors.Is(err, io.EOF) && c.blocks >= 0:
+			return noSegment, nil
+		case err != nil || segment <= last || segment > c.blocks/cbt.SegmentBlocks:
+			return 0, cmp.Or(err, zip.ErrFormat)
+		}
+		last = segment
+		_, err = io.ReadFull(f, into[:])
+		return segment, err
+	}
+	return c, err
+}
+
+// readDense reads a member of format 1.
+func readDense(f fs.File) (checksums, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return checksums{}, err
+	}
+	segment := int64(-1)
+	return checksums{info.Size() / cbt.SumBytes, func(into *cbt.Sums) (int64, error) {
+		sums, err := io.ReadAll(io.LimitReader(f, int64(len(into))))
+		if clear(into[copy(into[:], sums):]); len(sums) == 0 {
+			return noSegment, err
+		}
+		segment++
+		return segment, err
+	}}, nil
+}
+
+// saving writes checksums in format 2 while they are read.
+func saving(c checksums, to io.Writer) checksums {
+	pending := binary.LittleEndian.AppendUint64(nil, uint64(c.blocks))
+	return checksums{c.blocks, func(into *cbt.Sums) (int64, error) {
+		segment, err := c.next(into)
+		if err != nil {
+			return 0, err
+		}
+		if segment != noSegment {
+			pending = append(binary.LittleEndian.AppendUint64(pending, uint64(segment)), into[:]...)
+		}
+		if _, err := to.Write(pending); err != nil {
+			return 0, fmt.Errorf("write the checksums: %w", err)
+		}
+		pending = pending[:0]
+		return segment, nil
+	}}
 }
 
 // newSums is a file of sums that has not got its name yet.
