@@ -93,6 +93,9 @@ type DiskJobBegun struct {
 	Notes []string `json:"notes,omitempty"`
 	// Memory says that the guest's memory is kept or brought back, too.
 	Memory bool `json:"memory,omitempty"`
+	// Reflink says that the disks are cloned instead of copied. FullCopyReason says why a guest's present disks are not.
+	Reflink        bool   `json:"reflink,omitempty"`
+	FullCopyReason string `json:"full_copy_reason,omitempty"`
 	// NeedsBytes is about how much of the host's FreeBytes it takes.
 	NeedsBytes uint64 `json:"needs_bytes"`
 	FreeBytes  uint64 `json:"free_bytes"`

@@ -233,6 +233,9 @@ func streamOptions(o link.Order, first *link.BackupDisk, upToDate func() (pact.E
 	if o.StreamOptions == nil {
 		return options
 	}
+	if o.StreamOptions.Reflink {
+		options.Cloner = link.Cloner{Conn: first.Conn}
+	}
 	if options.After, options.ReserveBytes = first.Past, o.StreamOptions.ReserveBytes; o.StreamOptions.Track {
 		options.Baseline = func(number int) (cbt.Baseline, error) {
 			disk := link.BackupDisk{Conn: first.Conn, Number: number}

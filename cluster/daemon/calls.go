@@ -36,7 +36,7 @@ var (
 // calls are all that other members may ask of this one.
 func (d *Daemon) calls() []call {
 	return []call{
-		{peers.Call, everyMember, peers.NewTeller(d.Info).Answer},
+		{peers.Call, everyMember, d.teller().Answer},
 		{peers.HearsayCall, everyMember, d.reports.AnswerHearsay},
 		{"order", everyMember, d.guests.Orders.Answer},
 		{stopCall, everyMember, d.answerStop},

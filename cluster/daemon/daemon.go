@@ -267,7 +267,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	})
 	d.peers = peers.New(d.node, d.client)
 	d.reports = peers.NewReports(d.peers, peers.Parts{
-		Name: d.name, Identity: d.id, Log: d.log, Records: d.records, Paths: d.ways, Standby: d.cfg.Timeouts.Standby.D(), Own: d.Info, Told: d.series.Take,
+		Name: d.name, Identity: d.id, Log: d.log, Records: d.records, Paths: d.ways, Standby: d.cfg.Timeouts.Standby.D(), Own: d.Info, Snapshots: d.snapshotsOf, Told: d.series.Take,
 	})
 	d.history = d.newHistory()
 	d.twins = peers.NewTwins(d.reports, d.keepers)

@@ -91,7 +91,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 			return p, err
 		}
 	}
-	reports := r.p.Reports.All(ctx, peers.AnswerTime)
+	reports := r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.AnswerTime), w.From.Guest)
 	if _, err := r.Admit(ctx, w.Order, ""); err != nil {
 		return p, err
 	}
@@ -112,7 +112,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	p.Needs, p.From.Point = p.Found.DataBytes, p.Found.Point
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
-		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot)
+		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
 		if p.Memory && err == nil {
 			p.Needs, p.Pauses, err = p.Found.SnapshotBytes(p.Order, a.Spec), a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
 		}
@@ -319,7 +319,7 @@ func (r *Restores) holder(reports map[string]peers.HostInfo, a pact.Assignment, 
 
 // SnapshotHost finds the host that has a snapshot. host may name it.
 func (r *Restores) SnapshotHost(ctx context.Context, a pact.Assignment, name, host string) (string, error) {
-	return r.holder(r.p.Reports.All(ctx, peers.AnswerTime), a, name, host)
+	return r.holder(r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.AnswerTime), a.Guest), a, name, host)
 }
 
 // DeleteSnapshot deletes a snapshot on that host.

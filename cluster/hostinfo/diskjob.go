@@ -64,6 +64,11 @@ type Snapshot struct {
 	Planned      bool    `json:"planned,omitempty"` // by the guest's schedule
 	// Undo says that it holds the disks that a restore replaced. It is listed among restore points only.
 	Undo bool `json:"undo,omitempty"`
+	// Reflink says that its disks were cloned. SharedBytes is their data, which Bytes does not include.
+	Reflink     bool   `json:"reflink,omitempty"`
+	SharedBytes uint64 `json:"shared_bytes,omitempty"`
+	// Older is how many older scheduled snapshots of the guest on this host a status omits. The guest's snapshot list has all.
+	Older int `json:"older,omitempty"`
 }
 
 // MaxKeep bounds the time after which a snapshot expires.

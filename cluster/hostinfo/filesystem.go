@@ -25,6 +25,8 @@ type FileSystem struct {
 	FreeInodes uint64   `json:"free_inodes,omitempty"`
 	// PromisedBytes is how far the sparse disks of guests there can still grow. More than FreeBytes is overcommitted.
 	PromisedBytes uint64 `json:"promised_bytes,omitempty"`
+	// SharedBytes is the part of PromisedBytes that the disks share with snapshots or clones. Overwriting it needs new space.
+	SharedBytes uint64 `json:"shared_bytes,omitempty"`
 	// DaysLeft is when the file system is full at the rate of the last days. It is missing if that is not in sight.
 	DaysLeft *float64 `json:"days_left,omitempty"`
 }

@@ -12,7 +12,7 @@ import (
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
 // gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd, StreamNear, StreamBaseline and StreamSums.
+// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
 // BackupStreams is among the orders that a process follows if it takes a connection for a backup.
 const BackupStreams = "backup-streams"
@@ -40,6 +40,8 @@ const (
 	StreamBaseline // which image does the disk's backup build on?
 	StreamSums     // what are its checksums for the segment Offset? They follow the answer
 	StreamPast     // the point in time has passed, and includes the epoch Bytes
+	StreamInode    // Offset is the inode number of its file
+	StreamClone    // clone the first piece of Bytes from Offset on. The answer is the offset after it
 )
 
 // StreamMax is how many bytes of data a message has at most.

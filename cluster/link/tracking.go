@@ -10,6 +10,8 @@ const OrderRefreshTracking = "refresh-tracking"
 
 // StreamOptions are for processes with BackupTracking. Their presence asks for StreamPast.
 type StreamOptions struct {
+	// Reflink has the process use a Cloner instead of sending the data.
+	Reflink bool `json:"reflink,omitempty"`
 	// Track says that the daemon answers StreamBaseline and StreamSums.
 	Track bool `json:"track,omitempty"`
 	// ReserveBytes is the disk space that the process leaves free when it saves overwritten blocks.

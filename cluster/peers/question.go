@@ -22,6 +22,8 @@ type Question struct {
 	Known string        `json:"known,omitempty"`
 	// Untimed leaves out how long the phases of checkpoints take: that is half of an answer, and only people look at it.
 	Untimed bool `json:"untimed,omitempty"`
+	// SnapshotsOf asks only for all snapshots of this guest.
+	SnapshotsOf string `json:"snapshots_of,omitempty"`
 }
 
 // Part marks an answer that is no more than a Question has asked for.

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -31,6 +32,8 @@ type Parts struct {
 	Standby time.Duration
 	// Own is what this member says of itself.
 	Own func() HostInfo
+	// Snapshots returns all snapshots of a guest on this host.
+	Snapshots func(guest string) []hostinfo.Snapshot
 	// Told hears of whatever a member, this one included, has just said; nil: nobody does.
 	Told func(HostInfo)
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -23,6 +24,9 @@ const (
 
 // Teller answers the Call. However many wait for news, it looks at its host once for all of them.
 type Teller struct {
+	// Snapshots is Parts.Snapshots.
+	Snapshots func(guest string) []hostinfo.Snapshot
+
 	own  func() HostInfo
 	seed maphash.Seed
 
@@ -50,6 +54,8 @@ func (t *Teller) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, erro
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	switch {
+	case q.SnapshotsOf != "":
+		return HostInfo{Snapshots: t.Snapshots(q.SnapshotsOf)}, nil
 	case q.Wait > 0:
 		return t.news(ctx, q)
 	case q.Part:

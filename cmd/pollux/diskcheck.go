@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
@@ -32,7 +33,10 @@ image cannot be restored.`,
 			if isTerminal(os.Stderr) {
 				tell = progress.tell
 			}
-			images, err := backups.Check(cmd.Context(), args[0], tell, keys)
+			images, err := snapshots.CheckReflink(cmd.Context(), args[0], tell)
+			if images == nil && err == nil {
+				images, err = backups.Check(cmd.Context(), args[0], tell, keys)
+			}
 			progress.end()
 			if err != nil {
 				return err

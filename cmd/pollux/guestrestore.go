@@ -186,6 +186,9 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			fmt.Fprintln(w, strings.Join(append(b.GivenUp, needs(b)), "\n"))
 			return
 		}
+		if b.FullCopyReason != "" {
+			fmt.Fprintln(w, "it is a full copy, because", plain.Text(b.FullCopyReason))
+		}
 		if r.Isolated {
 			fmt.Fprintf(w, "its NICs are disconnected: connect the first with `pollux guest set %s --cable 0=plugged`\n", plain.Shell(b.Guest))
 		}
@@ -206,7 +209,14 @@ func wouldBe(dryRun bool) string {
 
 // needs says how much room a job takes.
 func needs(b *console.DiskJobBegun) string {
-	return fmt.Sprintf("it needs about %s on %s, which has %s free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
+	text := fmt.Sprintf("it needs about %s on %s, which has %s free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
+	if b.Reflink {
+		return text + "; the disks are reflinked, and need more space as they are overwritten"
+	}
+	if b.FullCopyReason != "" {
+		text += "; it is a full copy, because " + plain.Text(b.FullCopyReason)
+	}
+	return text
 }
 
 // describe says which disks a guest gets.

@@ -18,8 +18,8 @@ import (
 )
 
 func (p *program) guestSnapshotCommand() *cobra.Command {
-	cmd := commandGroup("snapshot", "Manage a guest's snapshots", `A snapshot is an independent, full point-in-time copy of a guest's disks, and optionally its memory, on one of its
-hosts. Once created, it does not slow the guest down. It is not a backup, because it is lost if that host is lost.`)
+	cmd := commandGroup("snapshot", "Manage a guest's snapshots", `A snapshot is a point-in-time copy of a guest's disks, and optionally its memory, on one of its hosts: an instant
+reflink on XFS and Btrfs, otherwise a full copy. It is not a backup, because it is lost if that host is lost.`)
 	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand(), p.snapshotScheduleCommand()} {
 		c.ValidArgsFunction = p.completeGuests
 		cmd.AddCommand(p.withOutput(c))
@@ -35,7 +35,7 @@ func (p *program) snapshotCreateCommand() *cobra.Command {
 		Use:   "create NAME SNAPSHOT",
 		Short: "Create a snapshot of a guest",
 		Long: `The guest may be running or stopped. The snapshot is taken and stored on the replica's host if there is one. If the
-guest agent responds, it freezes the file systems briefly at the end of the copy.
+guest agent responds, it freezes the file systems briefly.
 
 With --memory, the snapshot includes the running guest's memory, so a revert resumes from that point. File systems are
 then not frozen. A guest without a replica is paused while its memory is saved.`,
@@ -219,7 +219,11 @@ func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) err
 			if !n.Expires.IsZero() {
 				until = n.Expires.Local().Format(time.DateTime)
 			}
-			rows = append(rows, []string{n.Name, n.Time.Local().Format(time.DateTime), n.Host, bytesText(n.Bytes), n.State, memoryText(n), cmp.Or(until, "no expiry"), n.Note})
+			size := bytesText(n.Bytes)
+			if n.Reflink {
+				size = bytesText(n.Bytes+n.SharedBytes) + " (reflink)"
+			}
+			rows = append(rows, []string{n.Name, n.Time.Local().Format(time.DateTime), n.Host, size, n.State, memoryText(n), cmp.Or(until, "no expiry"), n.Note})
 		}
 		if len(all.Snapshots) == 0 {
 			fmt.Fprintln(w, "no snapshots")

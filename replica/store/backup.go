@@ -52,6 +52,8 @@ type BackupOptions struct {
 	Before, After func() error
 	// Frozen chooses the point in time.
 	Frozen Frozen
+	// Cloner clones the disks instead. Targets then get only some Data, which replaces what was cloned.
+	Cloner Cloner
 	// Progress is told how many of the bytes to read have been copied.
 	Progress func(done, all int64)
 	// ReserveBytes is the disk space that overwritten blocks must leave free.
@@ -98,6 +100,9 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	defer runtime.UnlockOSThread()
 	b := &backup{BackupOptions: o, s: s, rest: courtesy.New(&courtesy.Thread{}, fencing.Boot)}
 	b.ctx, b.abort = context.WithCancelCause(ctx)
+	if o.Cloner != nil {
+		return total, b.reflink(disks, to)
+	}
 	defer func() {
 		b.abort(nil)
 		for _, d := range b.disks {
@@ -137,14 +142,18 @@ func (b *backup) add(disk *Disk, to Target) (err error) {
 		return err
 	}
 	d.pass = disk.tracker.NewPass(disk, d.baseline == nil)
-	d.view = &pointInTime{
-		s: b.s, disk: disk, size: size, ctx: b.ctx, abort: b.abort, needed: d.pass.Needed(), saved: map[int64]int{},
-		scratch: scratch{dir: filepath.Dir(disk.Name()), reserve: b.ReserveBytes}, buf: make([]byte, cbt.BlockBytes),
-	}
+	d.view = b.newView(disk, size, d.pass.Needed())
 	if b.disks = append(b.disks, d); d.pass.Size() != size {
 		return errors.New("it was resized: run the command again")
 	}
 	return nil
+}
+
+func (b *backup) newView(disk *Disk, size int64, needed *cbt.Bitmap) *pointInTime {
+	return &pointInTime{
+		s: b.s, disk: disk, size: size, ctx: b.ctx, abort: b.abort, needed: needed, saved: map[int64]int{},
+		scratch: scratch{dir: filepath.Dir(disk.Name()), reserve: b.ReserveBytes}, buf: make([]byte, cbt.BlockBytes),
+	}
 }
 
 func (b *backup) plan() error {
@@ -179,15 +188,20 @@ func (b *backup) fix() error {
 	for _, d := range b.disks {
 		d.pass.Fix()
 	}
+	return b.fixWith(func(d *diskBackup) *cbt.Bitmap { return d.pass.Written() })
+}
+
+// fixWith calls written for each disk while nobody writes. That returns the blocks written since just before fixWith.
+func (b *backup) fixWith(written func(*diskBackup) *cbt.Bitmap) error {
 	if b.Frozen != nil {
 		if err := b.Frozen.Freeze(); err != nil {
 			return err
 		}
 	}
-	recent, err := b.beginPreserving()
+	recent, err := b.beginPreserving(written)
 	for attempt := 1; errors.Is(err, errLate) && attempt < gateAttempts; attempt++ {
 		throttle.Sleep(b.ctx, gateTime/5) // lets the writes through that have waited
-		recent, err = b.beginPreserving()
+		recent, err = b.beginPreserving(written)
 	}
 	if err == nil && b.After != nil {
 		err = b.After()
@@ -204,13 +218,13 @@ func (b *backup) fix() error {
 }
 
 // beginPreserving starts copy-before-write on all disks at one instant. It returns what was written since Fix.
-func (b *backup) beginPreserving() (recent []*cbt.Bitmap, err error) {
+func (b *backup) beginPreserving(written func(*diskBackup) *cbt.Bitmap) (recent []*cbt.Bitmap, err error) {
 	err = b.s.gate.hold(b.ctx, func(context.Context) error {
 		if b.s.torn.Load() {
 			return ErrNotWhole
 		}
 		for _, d := range b.disks {
-			recent = append(recent, d.pass.Written())
+			recent = append(recent, written(d))
 			d.view.disk.backup.Store(d.view)
 		}
 		return nil

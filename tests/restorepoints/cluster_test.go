@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -40,19 +42,23 @@ type run struct {
 	counts counts
 	reads  int
 
+	storage        storage
+	key            *age.X25519Identity // nil without encryption
+	encryptedSince time.Time
+
 	number int            // of the current step
 	before *console.Guest // when the step began
 	points []*point       // the good ones then, oldest first
 	known  map[string]*point
 }
 
-func newRun(t *testing.T, seed uint64) *run {
-	r := &run{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: &model{}, counts: counts{}, known: map[string]*point{}}
+func newRun(t *testing.T, seed uint64, s storage) *run {
+	r := &run{t: t, storage: s, random: rand.New(rand.NewPCG(seed, 0)), model: &model{}, counts: counts{}, known: map[string]*point{}}
 	// Twenty daemons may share two cores.
 	t.Setenv("GOGC", "400")
 	t.Setenv("GOMAXPROCS", "1")
 	var err error
-	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence}, t.Logf)
+	r.Stage, err = demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, Silence: silence, Dir: *parent}, t.Logf)
 	r.must(err)
 	r.writer = &writer{t: t, lab: r.Lab, model: r.model, stop: func() {}}
 	t.Cleanup(func() {
@@ -65,6 +71,7 @@ func newRun(t *testing.T, seed uint64) *run {
 		r.Ignore(name, true)
 	}
 	r.must(r.AddHost(t.Context(), "c"))
+	r.prepareStorage()
 
 	dir := r.Node("a").Config.GuestDir(guest)
 	r.must(os.MkdirAll(dir, 0o700))

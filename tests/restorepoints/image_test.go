@@ -9,8 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-
-	"github.com/pollux-ha/pollux/console"
 )
 
 // Disk 0 holds the ledger's journal, and disk 1 constant data. Disk 2 is added and removed. It is empty, except that the first one
@@ -35,12 +33,6 @@ func initialData(disk, size int) []byte {
 type content struct {
 	state state
 	sizes []uint64
-}
-
-func (r *run) readPoint(p console.RestorePoint) (content, error) {
-	return r.readDisks("qcow2", len(p.Hardware.DiskBytes), func(disk int) string {
-		return filepath.Join(p.Directory, fmt.Sprintf("%s-disk%d.%d.qcow2", p.Guest, disk, p.Number))
-	})
 }
 
 // readDisks uses qemu-img, and none of the product's code.

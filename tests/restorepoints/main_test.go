@@ -18,20 +18,24 @@ var (
 	seeds   = flag.String("points.seeds", "1", "seeds, separated by spaces; each gets its own cluster")
 	logs    = flag.String("points.logs", os.TempDir(), "directory for the log of each seed")
 	steps   = flag.Int("points.steps", 10, "random steps for each seed")
+	kinds   = flag.String("points.storage", "tmp", "kinds of storage, separated by spaces; the seeds get them in turn")
+	parent  = flag.String("points.dir", "", "set by the test: where the storage is mounted")
 )
 
 func TestRestorePoints(t *testing.T) {
 	if *program == "" {
 		t.Skip("needs a cluster of its own: make restore-points")
 	}
-	for _, word := range strings.Fields(*seeds) {
+	all := strings.Fields(*kinds)
+	for i, word := range strings.Fields(*seeds) {
+		kind := storage(all[i%len(all)])
 		seed, err := strconv.ParseUint(word, 10, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if testbed.InSession() {
 			testbed.Program, testbed.KeeperCommand = *program, []string{"demo", "keeper"}
-			newRun(t, seed).play(*steps)
+			newRun(t, seed, kind).play(*steps)
 			return
 		}
 		t.Run(word, func(t *testing.T) {
@@ -42,6 +46,7 @@ func TestRestorePoints(t *testing.T) {
 			}
 			defer log.Close()
 			code, err := testbed.IsolateArgs(t.Context(), []string{"-test.v", "-test.run=^TestRestorePoints$",
+				"-points.storage=" + string(kind), "-points.dir=" + kind.mount(t),
 				"-points.program=" + *program, "-points.seeds=" + word, fmt.Sprint("-points.steps=", *steps)}, log)
 			out, _ := os.ReadFile(log.Name())
 			if err != nil || code != 0 {

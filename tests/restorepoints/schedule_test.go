@@ -19,7 +19,10 @@ var operations = slices.Concat(
 	})
 
 func (r *run) play(steps int) {
-	r.opening()
+	if r.opening(); r.storage == mixed {
+		r.enableEncryption()
+		r.insist(backupReplica, memorySnapshot)
+	}
 	for range steps {
 		r.take(r.draw())
 		if turn := r.random.Int(); turn%3 == 0 {

@@ -76,6 +76,9 @@ func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, 
 	if err := j.mayPlan(&a); err != nil {
 		return nil, err
 	}
+	if err := j.p.Desk.CheckSchedule(ctx, &a, p, operators.Name(operator)); err != nil {
+		return nil, err
+	}
 	now := time.Now().UTC()
 	posted := was.Replaced(p, now)
 	next := posted.State(&a, j.p.Node.Document(snapshotplan.RecordKind, guest))

@@ -89,6 +89,9 @@ func (c *Catalog) relevant(stale map[string][]string) map[string]string {
 	}
 	for _, source := range c.sources {
 		for _, l := range source() {
+			if l.Snapshot != nil {
+				l.Directory = "" // each is published by itself, and there may be hundreds
+			}
 			states[l.Guest] += l.Directory
 		}
 	}
@@ -197,6 +200,9 @@ func (c *Catalog) Scan(ctx context.Context, guest, dir string) ([]restorepoint.P
 
 func (c *Catalog) scan(ctx context.Context, l Location) ([]restorepoint.Point, error) {
 	return c.read(ctx, l, func(ctx context.Context, dir *os.Root, _ func(int64, int64)) ([]restorepoint.Point, error) {
+		if snapshots.IsReflink(dir) {
+			return snapshots.ScanReflink(dir, l.Directory, l.Guest), nil
+		}
 		return backups.Scan(ctx, dir, l.Directory, l.Guest, c.p.Keyring.Keys())
 	})
 }

@@ -49,7 +49,21 @@ func (c *Catalog) due() []Location {
 			}
 		}
 	}
-	return slices.Collect(maps.Keys(due))
+	// The newest scheduled snapshot comes first: older ones may expire while it is read, and then need little reading.
+	return slices.SortedFunc(maps.Keys(due), func(a, b Location) int { return cmp.Compare(b.Directory, a.Directory) })
+}
+
+// siblings returns the directories of the guest's other reflink snapshots, the closest in time first.
+func (c *Catalog) siblings(l Location) (dirs []string) {
+	others := slices.DeleteFunc(c.registered(l.Guest), func(o Location) bool {
+		return l.Snapshot == nil || o.Snapshot == nil || !o.Snapshot.Reflink || o.Directory == l.Directory
+	})
+	distance := func(o Location) time.Duration { return o.Snapshot.Time.Sub(l.Snapshot.Time).Abs() }
+	slices.SortFunc(others, func(a, b Location) int { return cmp.Compare(distance(a), distance(b)) })
+	for _, o := range others {
+		dirs = append(dirs, o.Directory)
+	}
+	return dirs
 }
 
 func (c *Catalog) verify(ctx context.Context, l Location) error {
@@ -58,6 +72,10 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 			if err := snapshots.VerifyMemory(ctx, l.Directory, progress); err != nil {
 				return nil, err
 			}
+		}
+		if snapshots.IsReflink(dir) {
+			err := snapshots.VerifyReflink(ctx, dir, l.Guest, c.siblings(l), progress)
+			return snapshots.ScanReflink(dir, l.Directory, l.Guest), err
 		}
 		return backups.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.p.Keyring.Keys())
 	})

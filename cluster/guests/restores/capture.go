@@ -34,6 +34,7 @@ type capture struct {
 	set     *backups.Set
 	freeze  *freeze // nil: file systems are left alone
 	track   bool    // use changed block tracking
+	reflink bool    // the set is from backups.BeginReflink
 
 	began, dated pact.Assignment // when the copy began, and at Time
 	restorepoint.Capture
@@ -91,7 +92,7 @@ func sameDisks(a, b pact.Spec) bool {
 func (c *capture) start(set *backups.Set, dir string, m *memory) (err error) {
 	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
 	space, _ := RoomIn(c.d.p.Config.StateDir) // no reserve if it is unknown
-	options := link.StreamOptions{Track: c.track, ReserveBytes: hostinfo.Spared(space.TotalBytes)}
+	options := link.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: hostinfo.Spared(space.TotalBytes)}
 	if names := keeper.Series(c.began.Guest, c.began.Spec); m != nil {
 		set.Memory = m
 		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, options, m.room, c.began.Mode != pact.Protected)

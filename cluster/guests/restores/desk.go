@@ -75,8 +75,9 @@ type Order struct {
 	Keep     time.Duration `json:"keep,omitempty"`
 	NoFreeze bool          `json:"no_freeze,omitempty"`
 	// Memory has a snapshot keep the guest's memory, and a revert bring it back.
-	Memory  bool `json:"memory,omitempty"`
-	planned bool // by the guest's schedule, which this host follows
+	Memory   bool `json:"memory,omitempty"`
+	planned  bool // by the guest's schedule, which this host follows
+	frequent bool // see snapshots.Frequent
 
 	// UndoHost keeps the disks that a restore replaces; "": none does.
 	UndoHost string `json:"undo_host,omitempty"`

@@ -68,6 +68,10 @@ type Found struct {
 	Description *backups.Description `json:"description,omitempty"`
 	Disks       map[string]uint64    `json:"disks,omitempty"` // their sizes, by disks.Name
 	DataBytes   uint64               `json:"data_bytes,omitempty"`
+	// Reflink says that the disks can be cloned. DataBytes then counts only what is still copied.
+	Reflink bool `json:"reflink,omitempty"`
+	// FullCopyReason says why a guest's present disks can't.
+	FullCopyReason string `json:"full_copy_reason,omitempty"`
 	// Memory says that it is a snapshot with the guest's memory, and MemoryBytes what that takes; 0: it can't be read.
 	Memory      bool   `json:"memory,omitempty"`
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`

@@ -125,9 +125,10 @@ func TestFormOfAnOrder(t *testing.T) {
 	for i := range full {
 		full[i] = hostinfo.Snapshot{Name: fmt.Sprint(i), Host: "a"}
 	}
-	verdict(t, "on another host", MayAdd(full, "b", "x"), "")
-	verdict(t, "a name that is taken", MayAdd(full, "b", "3"), "already, on a")
-	verdict(t, "too many", MayAdd(full, "a", "x"), "has reached the limit")
+	verdict(t, "on another host", MayAdd(full, "b", "x", false), "")
+	verdict(t, "a name that is taken", MayAdd(full, "b", "3", true), "already, on a")
+	verdict(t, "too many", MayAdd(full, "a", "x", false), "has reached the limit")
+	verdict(t, "scheduled reflinks have their own limit", MayAdd(full, "a", "x", true), "")
 }
 
 // A job ends when the room does.

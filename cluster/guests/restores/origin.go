@@ -28,10 +28,11 @@ const countTime = 10 * time.Second
 // opened are the disks of an Origin.
 type opened struct {
 	Found
-	disks  map[string]backups.Source // by disks.Name
-	memory *snapshots.Memory         // nil: none
-	close  func()
-	guest  pact.Assignment // whose present disks they are
+	disks    map[string]backups.Source // by disks.Name
+	memory   *snapshots.Memory         // nil: none
+	snapshot *snapshots.Reflink        // nil unless the disks are those of one
+	close    func()
+	guest    pact.Assignment // whose present disks they are
 	// path is the directory of a backup or snapshot, in which recordDamage notes what reading has run into.
 	path         string
 	recordDamage func() bool
@@ -96,7 +97,14 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 		f = o.Found
 		count, end := context.WithTimeout(ctx, countTime)
 		defer end()
-		for _, disk := range o.disks {
+		why := d.checkReflink(o)
+		if f.Reflink = why == nil; why != nil && o.path == "" {
+			f.FullCopyReason = why.Error()
+		}
+		for name, disk := range o.disks {
+			if f.Reflink && disks.Shareable(name) {
+				continue
+			}
 			n, err := backups.DataBytes(count, disk)
 			if err != nil && count.Err() == nil {
 				d.reportDamage(ctx, from.Guest, o)
@@ -190,6 +198,9 @@ func openOwn(path, guest string) (*opened, error) {
 
 // openBackup opens a backup in the directory at path. dir is closed with the result.
 func openBackup(dir *os.Root, path, guest string, number int, keys encryption.Keys) (*opened, error) {
+	if snapshots.IsReflink(dir) && number <= 1 {
+		return openReflink(dir, path, guest)
+	}
 	w, err := backups.OpenWhole(dir, guest, number, keys)
 	if err != nil {
 		dir.Close()
@@ -226,6 +237,7 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 			f.Close()
 		}
 	})
+	o.guest = a
 	for i, disk := range a.Spec.AllDisks() {
 		if disk.ReadOnly {
 			continue
@@ -290,7 +302,7 @@ func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened
 		release()
 		return nil, err
 	}
-	o.guest, o.Description.Capture = a, d.now(a, hostinfo.WasStopped)
+	o.Description.Capture = d.now(a, hostinfo.WasStopped)
 	if o.Description.Time = began; a.Suspended.Stands() {
 		o.Description.GuestState = hostinfo.WasRunning
 	}

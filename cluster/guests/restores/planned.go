@@ -1,14 +1,18 @@
 package restores
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // Schedule is what a member knows of a guest's planned snapshots.
@@ -27,9 +31,14 @@ func (d *Desk) MakePlanned(ctx context.Context, a *pact.Assignment) (n hostinfo.
 		Kind: hostinfo.JobSnapshot, ID: consensus.NewID(), Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: "schedule",
 		Snapshot: snapshotplan.Name(time.Now()), Keep: p.Keep(), NoFreeze: p.NoFreeze, Memory: p.TakesMemory(a), planned: true,
 	}
-	if err := d.hasRoom(ctx, o, a.Spec); err != nil {
+	f, err := d.look(ctx, o.From) // finding out by writing would take the guests' disk space again and again
+	if err == nil {
+		err = f.Snapshots.Takes(f.SnapshotBytes(o, a.Spec))
+	}
+	if err != nil {
 		return n, err
 	}
+	o.frequent = f.Reflink && !o.Memory
 	over := make(chan error, 1)
 	err = d.begin(ctx, o, func(work context.Context, j *job) error {
 		defer context.AfterFunc(ctx, func() { j.stop(context.Cause(ctx)) })()
@@ -59,13 +68,22 @@ func (d *Desk) SavesMemory(guest string) bool {
 	return j != nil && j.Kind == hostinfo.JobSnapshot && j.Memory && !j.now().Done
 }
 
-// hasRoom says why this host can't take a snapshot. To find that out by writing it would take the guests' room again and again.
-func (d *Desk) hasRoom(ctx context.Context, o Order, s pact.Spec) error {
-	f, err := d.look(ctx, o.From)
-	if err != nil {
-		return err
+// CheckSchedule refuses a schedule that needs reflinks if a host with a current copy of the guest can't make them.
+func (d *Desk) CheckSchedule(ctx context.Context, a *pact.Assignment, p snapshotplan.Plan, operator string) error {
+	if !p.KeepsMoreThan(snapshotplan.Most) {
+		return nil
 	}
-	return f.Snapshots.Takes(f.SnapshotBytes(o, s))
+	for _, host := range backupplan.Sources(a) {
+		f, err := d.Give(ctx, host, Order{Kind: Look, Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: operator})
+		if err != nil {
+			return fmt.Errorf("check whether %s supports reflinks: %w", host, err)
+		}
+		if !f.Reflink {
+			return fmt.Errorf("%w: that would keep more than %d snapshots, each a full copy on %s, because %s: take them less often, or shorten the retention",
+				refusal.ErrRefused, snapshotplan.Most, host, cmp.Or(f.FullCopyReason, "it runs an earlier version"))
+		}
+	}
+	return d.p.Node.CheckLevel(reflinkLevel)
 }
 
 // ErrCancelled ends a job that somebody has stopped.

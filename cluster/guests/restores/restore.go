@@ -105,6 +105,9 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	} else if err != nil {
 		return err
 	}
+	if err := d.verifySource(ctx, j, from); err != nil {
+		return err
+	}
 	if j.Memory {
 		if err := d.stageMemory(ctx, j, s, from, staged); err != nil {
 			return err

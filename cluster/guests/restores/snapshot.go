@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
@@ -26,25 +27,38 @@ const (
 	whyTime = 10 * time.Second
 )
 
-// Snapshots are those on this host.
-func (d *Desk) Snapshots() []hostinfo.Snapshot { return d.shelf.All() }
+// Snapshots are those in this host's status.
+func (d *Desk) Snapshots() []hostinfo.Snapshot { return d.shelf.Report() }
 
-func (d *Desk) snapshotsOf(a pact.Assignment) []hostinfo.Snapshot {
-	return hostinfo.SnapshotsOf(d.shelf.All(), a.Guest, a.Created)
+// AllSnapshots are those of one guest on this host.
+func (d *Desk) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
+	for _, e := range d.shelf.All() {
+		if e.Guest == guest {
+			all = append(all, e.Snapshot)
+		}
+	}
+	return all
 }
 
-// MayAdd says why a host can't get a snapshot of a name from a guest that has others.
-func MayAdd(others []hostinfo.Snapshot, host, name string) error {
-	here := 0
+func (d *Desk) snapshotsOf(a pact.Assignment) []hostinfo.Snapshot {
+	return hostinfo.SnapshotsOf(d.AllSnapshots(a.Guest), a.Guest, a.Created)
+}
+
+// MayAdd says why a host can't get a snapshot of a name from a guest that has others. See snapshots.Frequent.
+func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error {
+	here, limit := 0, snapshots.Most
+	if frequent {
+		limit = snapshots.MostFrequent
+	}
 	for _, n := range others {
 		if n.Name == name {
 			return fmt.Errorf("the guest has a snapshot %s already, on %s: choose another name, or delete that one", plain.Shell(name), n.Host)
 		}
-		if n.Host == host && !n.Undo {
+		if n.Host == host && !n.Undo && snapshots.Frequent(n) == frequent {
 			here++
 		}
 	}
-	if here >= snapshots.Most {
+	if here >= limit {
 		return fmt.Errorf("%s has reached the limit of %d snapshots of the guest: delete one", host, here)
 	}
 	return nil
@@ -56,7 +70,7 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	if err := MayAdd(d.snapshotsOf(a), d.p.Config.Name, j.Snapshot); err != nil && !j.undo {
+	if err := MayAdd(d.snapshotsOf(a), d.p.Config.Name, j.Snapshot, j.frequent); err != nil && !j.undo {
 		return err
 	}
 	dir, err := d.shelf.Begin()
@@ -102,8 +116,10 @@ func (d *Desk) writeSnapshot(ctx context.Context, j *job, a pact.Assignment, dir
 
 // locations are those of this host's snapshots.
 func (d *Desk) locations() (all []catalog.Location) {
-	for _, n := range d.shelf.All() {
-		all = append(all, catalog.Location{Guest: n.Guest, Directory: d.shelf.Path(n), Snapshot: &n})
+	entries := d.shelf.All()
+	all = slices.Grow(all, len(entries))
+	for _, e := range entries {
+		all = append(all, catalog.Location{Guest: e.Guest, Directory: e.Dir, Snapshot: &e.Snapshot})
 	}
 	return all
 }
@@ -124,11 +140,14 @@ func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) (none rest
 		return none, err
 	}
 	defer from.close()
+	defer j.watch(ctx, func() error { return full(dir) })()
+	if d.checkReflink(from) == nil {
+		return from.Description.Capture, from.reflinkTo(ctx, j, dir)
+	}
 	set, err := beginSet(dir, from.guest)
 	if err != nil {
 		return none, err
 	}
-	defer j.watch(ctx, func() error { return full(dir) })()
 	return from.Description.Capture, from.copyTo(ctx, j, set)
 }
 
@@ -138,8 +157,9 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 	if err != nil {
 		return none, err
 	}
-	set, err := beginSet(dir, c.began)
+	set, release, err := d.beginCapture(c, dir)
 	if err == nil {
+		defer release()
 		err = c.start(set, dir, m)
 	}
 	if err != nil {
@@ -152,6 +172,11 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 		}
 		return full(dir)
 	})
+	if err == nil && c.reflink {
+		about := keeper.Describe(d.p.Cluster, c.dated)
+		about.Capture = c.Capture
+		err = snapshots.WriteManifest(dir, guest, about)
+	}
 	return c.Capture, err
 }
 
@@ -191,9 +216,15 @@ func (d *Desk) expired(a *pact.Assignment, n hostinfo.Snapshot) bool {
 func (d *Desk) tend() {
 	for said, pause := "", tendEvery; throttle.Sleep(d.p.Tasks.Context(), pause); {
 		var err error
-		for _, n := range d.shelf.All() {
-			switch a, exists := d.p.Node.Guest(n.Guest); {
-			case !d.p.Node.Current():
+		var a pact.Assignment
+		var exists, current bool
+		for _, e := range d.shelf.All() {
+			if a.Guest != e.Guest {
+				current = d.p.Node.Current()
+				a, exists = d.p.Node.Guest(e.Guest)
+			}
+			switch n := e.Snapshot; {
+			case !current:
 			case !exists || a.Created != n.Created:
 				err = errors.Join(err, d.remove(n, "put aside with its deleted guest", d.shelf.SetAside))
 			case n.Undo && full(d.shelf.Dir()) != nil:

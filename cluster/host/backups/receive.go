@@ -45,6 +45,10 @@ func Receive(set *Set, conn *os.File) error {
 			err = r.Answer("", nil)
 		case link.StreamBaseline, link.StreamSums:
 			err = set.answerBaseline(r, h)
+		case link.StreamInode:
+			err = set.checkInode(disk, uint64(h.Offset))
+		case link.StreamClone:
+			err = set.clonePiece(r, h)
 		case link.StreamPast:
 			err = set.past(uint64(h.Bytes))
 		case link.StreamMoment, link.StreamMemory:

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
 // suffix is that of an image, behind its number, and partial that of one which is being written.
@@ -58,6 +59,8 @@ type disk struct {
 	whole  bool   // nobody writes to it any more
 	bytes  int64  // of the image, once it is whole
 	rawEnd int64  // end of the data written to a raw file
+
+	source *CloneSource // see BeginReflink
 }
 
 // Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
@@ -390,6 +393,10 @@ func (s *Set) Close() error {
 			if now, err := s.dir.Lstat(d.name + partial); err == nil && os.SameFile(now, mine) {
 				errs = errors.Join(errs, s.dir.Remove(d.name+partial))
 			}
+		}
+		if d.source != nil && !s.named { // a failover may be the reason
+			go reflink.Release(d.file)
+			continue
 		}
 		errs = errors.Join(errs, d.file.Close())
 	}

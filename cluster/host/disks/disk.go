@@ -23,6 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
 )
@@ -346,7 +347,7 @@ func putAside(path string) error {
 		err = durable.Rename(path, to)
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // a loss of power has come before the mark was gone
-		err = os.Remove(path + markSuffix)
+		err = errors.Join(os.RemoveAll(path+cbt.Suffix), os.Remove(path+markSuffix))
 	}
 	if err == nil {
 		err = durable.SyncDir(filepath.Dir(path))

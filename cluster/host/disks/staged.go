@@ -1,6 +1,7 @@
 package disks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,7 +16,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
 // Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
@@ -93,16 +96,30 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 // Write makes disk i of spec.AllDisks from a source. Behind the source's end it has zeros.
 func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
 	path := Path(s.dir, spec, i)
+	s.Files = append(s.Files, filepath.Base(path))
+	return Create(ctx, path, spec, i, from, tell)
+}
+
+// Create writes disk i of spec.AllDisks to a new file, durably, as a reflink if possible.
+func Create(ctx context.Context, path string, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	s.Files = append(s.Files, filepath.Base(path))
 	return errors.Join(fill(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, tell), f.Close())
 }
 
+// Shareable reports whether a disk, given by its Name or file, may share blocks. That of the firmware may not: it is
+// preallocated so that it stays writable on a full file system.
+func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".raw"), "vars") }
+
 // fill gives an empty file a size and the data of a source, durably.
 func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell func(at int64)) error {
+	if raw, _ := from.(backups.Raw); raw.File != nil && Shareable(f.Name()) {
+		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.File, filepath.Dir(path)) == nil {
+			return cmp.Or(reflink.File(ctx, f, raw.File, size, tell), f.Sync())
+		}
+	}
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
@@ -181,6 +198,9 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 		}
 	}
 	for _, name := range s.Files {
+		if err := os.RemoveAll(filepath.Join(dir, name+cbt.Suffix)); err != nil {
+			return err
+		}
 		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), tell); err != nil {
 			return fmt.Errorf("move the restored %s into place: %w", name, err)
 		}

@@ -4,10 +4,13 @@
 //	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
 //	    memory.img  memory.sum         if it has the guest's memory
 //
-// Invariants. No snapshot builds on another one, or on the guest's disks. Its directory has its name only while it is whole and durable.
+// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images.
+//
+// Invariants. No snapshot needs another one's files, or the guest's. Its directory has its name only while it is whole and durable.
 package snapshots
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -16,29 +19,49 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
-// Most is how many snapshots of a guest a host keeps.
-const Most = 32
+const (
+	// Most is how many snapshots of a guest a host keeps, besides MostFrequent that are Frequent.
+	Most, MostFrequent = 32, 1100
+	// reported is how many Frequent snapshots of a guest are in the host's status.
+	reported = 6
+)
+
+// Frequent reports whether a snapshot is of the cheap kind of which a schedule may keep hundreds.
+func Frequent(n hostinfo.Snapshot) bool { return n.Planned && n.Reflink && !n.Memory }
+
+// Entry is a snapshot with its directory. It never changes.
+type Entry struct {
+	hostinfo.Snapshot
+	Dir string
+}
 
 const (
 	noteFile = "snapshot.json"
 	// partial begins the name of a directory that is being written or removed. No guest's name has a dot.
 	partial = ".partial"
+	// removeWait is how long Delete waits for the space. Freeing a fragmented file can take minutes.
+	removeWait = 3 * time.Second
 )
 
 // Shelf has the snapshots of a host.
 type Shelf struct {
 	host, dir, deleted string
 
-	mu  sync.Mutex // never held during I/O: whoever asks the host how it is, asks for the list
-	all []hostinfo.Snapshot
+	mu     sync.Mutex          // never held during I/O: whoever asks the host how it is, asks for the list
+	all    []*Entry            // by guest and time; replaced on every change
+	report []hostinfo.Snapshot // nil: not computed yet
 }
 
 // Open finds the snapshots in a host's state directory, and removes what was left half done. An error names those that can't be read; the shelf has
@@ -61,6 +84,7 @@ func Open(host, stateDir string) (*Shelf, error) {
 			err = errors.Join(err, s.load(filepath.Join(dir, n.Name())))
 		}
 	}
+	slices.SortStableFunc(s.all, compareEntries)
 	return s, err
 }
 
@@ -76,21 +100,32 @@ func (s *Shelf) load(dir string) error {
 	if err != nil {
 		return fmt.Errorf("read the snapshot in %s: %w", dir, err)
 	}
-	s.add(n)
+	s.all = append(s.all, s.entry(n))
 	return nil
 }
 
-func (s *Shelf) add(n hostinfo.Snapshot) {
+func (s *Shelf) entry(n hostinfo.Snapshot) *Entry {
 	n.Host = s.host
+	return &Entry{n, s.Path(n)}
+}
+
+func compareEntries(a, b *Entry) int {
+	return cmp.Or(cmp.Compare(a.Guest, b.Guest), a.Time.Compare(b.Time))
+}
+
+func (s *Shelf) add(n hostinfo.Snapshot) {
+	e := s.entry(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all = append(s.all, n)
+	i := sort.Search(len(s.all), func(i int) bool { return compareEntries(s.all[i], e) > 0 })
+	s.all, s.report = slices.Insert(slices.Clip(s.all), i, e), nil
 }
 
 func (s *Shelf) drop(n hostinfo.Snapshot) {
+	dir := s.Path(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all = slices.DeleteFunc(s.all, func(o hostinfo.Snapshot) bool { return s.Path(o) == s.Path(n) })
+	s.all, s.report = slices.DeleteFunc(slices.Clone(s.all), func(e *Entry) bool { return e.Dir == dir }), nil
 }
 
 // Dir is where all snapshots lie.
@@ -101,11 +136,36 @@ func (s *Shelf) Path(n hostinfo.Snapshot) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
 }
 
-// All are the snapshots of all guests.
-func (s *Shelf) All() []hostinfo.Snapshot {
+// All are the snapshots of all guests, by guest and time. The result is read-only.
+func (s *Shelf) All() []*Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.all)
+	return s.all
+}
+
+// Report is All with only the newest Frequent snapshots of each guest.
+func (s *Shelf) Report() []hostinfo.Snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.report != nil {
+		return slices.Clone(s.report)
+	}
+	guest, count, oldest := "", 0, 0
+	for _, e := range slices.Backward(s.all) {
+		if e.Guest != guest {
+			guest, count = e.Guest, 0
+		}
+		if Frequent(e.Snapshot) {
+			if count++; count > reported {
+				s.report[oldest].Older++
+				continue
+			}
+			oldest = len(s.report)
+		}
+		s.report = append(s.report, e.Snapshot)
+	}
+	slices.Reverse(s.report)
+	return slices.Clone(s.report)
 }
 
 // Begin makes an empty directory for a backup that may become a snapshot. The caller removes it.
@@ -126,9 +186,12 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 		return n, err
 	}
 	for _, f := range files {
+		n.Reflink = n.Reflink || f.Name() == manifestFile
 		if info, err := f.Info(); err != nil {
 			return n, err
-		} else if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		} else if st, ok := info.Sys().(*syscall.Stat_t); ok && strings.HasSuffix(f.Name(), ".raw") && disks.Shareable(f.Name()) {
+			n.SharedBytes += uint64(st.Blocks) * 512
+		} else if ok {
 			n.Bytes += uint64(st.Blocks) * 512
 		}
 	}
@@ -155,7 +218,25 @@ func (s *Shelf) Delete(n hostinfo.Snapshot) error {
 	if err := s.move(n, to); err != nil {
 		return err
 	}
-	return os.RemoveAll(to)
+	removed := make(chan error, 1)
+	go func() { removed <- remove(to) }()
+	select {
+	case err := <-removed:
+		return err
+	case <-time.After(removeWait):
+		return nil
+	}
+}
+
+// remove is os.RemoveAll that frees reflinked disks gradually.
+func remove(dir string) error {
+	files, _ := fs.Glob(os.DirFS(dir), "*.raw")
+	for _, name := range files {
+		if f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
+			defer reflink.Release(f)
+		}
+	}
+	return os.RemoveAll(dir)
 }
 
 // SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no

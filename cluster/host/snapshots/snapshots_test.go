@@ -33,7 +33,7 @@ func keepAndDelete(dir string, note func(string)) error {
 		note("kept " + name)
 	}
 	note("deletes one")
-	if err := s.Delete(s.All()[0]); err != nil {
+	if err := s.Delete(s.All()[0].Snapshot); err != nil {
 		return err
 	}
 	note("deleted one")
@@ -46,7 +46,7 @@ func TestShelfSurvivesEveryCrash(t *testing.T) {
 		s, err := Open("a", dir)
 		listed := map[string]bool{}
 		for _, n := range s.All() {
-			if b, _ := os.ReadFile(filepath.Join(s.Path(n), "image")); string(b) != n.Name || n.Host != "a" {
+			if b, _ := os.ReadFile(filepath.Join(n.Dir, "image")); string(b) != n.Name || n.Host != "a" {
 				return fmt.Errorf("%+v has %q", n, b)
 			}
 			listed[n.Name] = true

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -16,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
 const (
@@ -37,9 +39,11 @@ type Place struct {
 
 // found is the kernel's answer about the file system of a place.
 type found struct {
-	device uint64
-	fs     hostinfo.FileSystem
-	wants  uint64 // by which the file at the place can still grow
+	device  uint64
+	fs      hostinfo.FileSystem
+	wants   uint64 // by which the file at the place can still grow
+	shared  uint64 // of the file, see sharing
+	reflink bool   // the file may share blocks
 }
 
 // FileSystems watches the file systems that the product uses on a host. One that hangs holds nobody up.
@@ -53,11 +57,14 @@ type FileSystems struct {
 	all    []hostinfo.FileSystem
 	trends map[string]diagnosis.Trend // by path
 	saved  time.Time
+	shared map[Place]sharing
+
+	counting atomic.Bool // countShared runs
 }
 
 // NewFileSystems makes the watch, with the trends that an earlier daemon has stored in stateDir.
 func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
-	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now()}
+	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now(), shared: map[Place]sharing{}}
 	if b, err := os.ReadFile(r.file); err == nil {
 		if err := json.Unmarshal(b, &r.trends); err != nil {
 			log.Warn("the disk usage history is lost", zap.String("file", r.file), zap.Error(err))
@@ -74,6 +81,9 @@ func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 // room again.
 func (r *FileSystems) Look(places []Place) (relieved bool) {
 	relieved = r.look(places, roomPatience, time.Now())
+	if r.counting.CompareAndSwap(false, true) {
+		go r.countShared(places)
+	}
 	r.save()
 	return relieved
 }
@@ -87,6 +97,7 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 	}
 	maps.DeleteFunc(r.known, func(p Place, _ found) bool { return !wanted[p] })
 	maps.DeleteFunc(r.when, func(p Place, _ time.Time) bool { return !wanted[p] })
+	maps.DeleteFunc(r.shared, func(p Place, _ sharing) bool { return !wanted[p] })
 	waits := 0
 	for _, p := range places {
 		if last, asked := r.when[p]; r.asked[p] || asked && p.Rests && now.Sub(last) < restsFor {
@@ -116,6 +127,12 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for p, s := range r.shared {
+		if f := r.known[p]; f.reflink {
+			f.shared = s.bytes
+			r.known[p] = f
+		}
+	}
 	before := r.all
 	r.all = together(places, r.known)
 	for i := range r.all {
@@ -139,7 +156,7 @@ func findRoom(path string) (f found, err error) {
 	case unix.S_IFDIR:
 	case unix.S_IFREG:
 		dir = filepath.Dir(path)
-		f.wants = uint64(max(0, file.Size-file.Blocks*512))
+		f.wants, f.reflink = uint64(max(0, file.Size-file.Blocks*512)), reflink.Supported(path)
 	default:
 		return f, fmt.Errorf("%s is not a file", path)
 	}
@@ -181,7 +198,8 @@ func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem)
 		if n := len(all[i].For); n == 0 || all[i].For[n-1] != p.Use {
 			all[i].For = append(all[i].For, p.Use)
 		}
-		all[i].PromisedBytes += f.wants
+		all[i].PromisedBytes += f.wants + f.shared
+		all[i].SharedBytes += f.shared
 	}
 	return all
 }

@@ -66,6 +66,8 @@ type Point struct {
 	Hardware Hardware `json:"hardware"`
 	Memory   bool     `json:"memory,omitempty"` // it includes the guest's memory
 	Parent   string   `json:"parent,omitempty"` // ID of the point that it is an increment of
+	// Reflink says that it is a reflink snapshot, whose files are Directory/GUEST-DISK.raw.
+	Reflink bool `json:"reflink,omitempty"`
 
 	// Hosts can read its images, which are Directory/GUEST-DISK.Number.qcow2.
 	Hosts     []string `json:"hosts,omitempty"`

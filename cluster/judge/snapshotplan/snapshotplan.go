@@ -18,8 +18,10 @@ import (
 const PlanKind, RecordKind = "snapshot-plan", "snapshot-record"
 
 const (
-	// Most is how many snapshots a plan may keep. The rest of what a host takes is for those that people make.
+	// Most is how many full copies a plan may keep. The rest of what a host takes is for those that people make.
 	Most = 24
+	// MostReflinks is the limit for reflink snapshots without memory.
+	MostReflinks = 1000
 	// patience is how long after its time a snapshot has to be whole.
 	patience = backupplan.DefaultOverdueAfter
 )
@@ -45,18 +47,29 @@ func (p Plan) Complete() (Plan, error) {
 	if p.KeepSeconds < 1 || p.KeepSeconds > int64(hostinfo.MaxKeep/time.Second) {
 		return p, fmt.Errorf("specify the retention of scheduled snapshots, up to %d days", hostinfo.MaxKeep/(24*time.Hour))
 	}
+	if p.Memory && p.KeepsMoreThan(Most) {
+		return p, fmt.Errorf("that would keep more than %d snapshots, each with a full copy of the memory: take them less often, or shorten the retention", Most)
+	}
+	if p.KeepsMoreThan(MostReflinks) {
+		return p, fmt.Errorf("that would keep more than %d snapshots: take them less often, or shorten the retention", MostReflinks)
+	}
+	return p, nil
+}
+
+// KeepsMoreThan reports whether a valid plan ever has more than n unexpired snapshots.
+func (p Plan) KeepsMoreThan(n int) bool {
 	// In UTC: an hour of daylight saving may cost one more. A schedule has fewer times in a week than are looked at.
 	times, _ := schedule.Parse(p.When, "UTC")
 	all := []time.Time{times.Next(time.Unix(0, 0))}
-	for len(all) < 500 {
+	for len(all) < n+500 {
 		all = append(all, times.Next(all[len(all)-1]))
 	}
-	for i, at := range all[Most:] {
+	for i, at := range all[n:] {
 		if at.Sub(all[i]) < p.Keep() {
-			return p, fmt.Errorf("that would keep more than %d snapshots, each a full copy: take them less often, or shorten the retention", Most)
+			return true
 		}
 	}
-	return p, nil
+	return false
 }
 
 // Words are the plan for people.

@@ -28,10 +28,20 @@ func TestWhichPlansAreTaken(t *testing.T) {
 		{"every 366d", 1 << 62, "specify the retention"},
 		{"often", day, "write it like"},
 	} {
-		_, err := Plan{When: c.when, KeepSeconds: c.keep}.Complete()
+		_, err := Plan{When: c.when, KeepSeconds: c.keep, Memory: true}.Complete()
 		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s for %d s: %v", c.when, c.keep, err)
 		}
+	}
+}
+
+func TestLimitForReflinks(t *testing.T) {
+	p, err := Plan{When: "every 5m", KeepSeconds: day}.Complete()
+	if err != nil || !p.KeepsMoreThan(287) || p.KeepsMoreThan(288) {
+		t.Errorf("%+v: %v", p, err)
+	}
+	if _, err := (Plan{When: "every 1m", KeepSeconds: day}).Complete(); err == nil {
+		t.Error("1440 snapshots are accepted")
 	}
 }
 

@@ -46,14 +46,23 @@ func snapshotRoom(hosts map[string]peers.HostInfo, guests []picture.Guest) (foun
 		for _, n := range h.Snapshots {
 			taken += n.Bytes
 		}
-		if len(h.FileSystems) == 0 || taken+next[name] < hostinfo.LittleRoom { // so little is not what fills it
+		if len(h.FileSystems) == 0 {
 			continue
 		}
 		state := h.FileSystems[0]
-		if state.FreeBytes >= next[name]+2*hostinfo.Spared(state.TotalBytes) {
+		if taken+next[name]+state.SharedBytes < hostinfo.LittleRoom { // so little is not what fills it
+			continue
+		}
+		if state.FreeBytes >= next[name]+state.SharedBytes+2*hostinfo.Spared(state.TotalBytes) {
 			continue
 		}
 		text := fmt.Sprintf("snapshots use %.1f GiB on %s, where %.1f GiB are left", float64(taken)/(1<<30), name, float64(state.FreeBytes)/(1<<30))
+		if state.SharedBytes > taken {
+			text = fmt.Sprintf("%.1f GiB are left on %s", float64(state.FreeBytes)/(1<<30), name)
+		}
+		if state.SharedBytes > 0 {
+			text += fmt.Sprintf(", and guests need %.1f GiB to overwrite the blocks that they share with snapshots or clones", float64(state.SharedBytes)/(1<<30))
+		}
 		if next[name] > 0 {
 			text += fmt.Sprintf(", and the next scheduled ones need about %.1f GiB", float64(next[name])/(1<<30))
 		}

@@ -33,3 +33,13 @@ func TestSnapshotsFillAHost(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedBlocksNeedSpace(t *testing.T) {
+	for free, alarms := range map[uint64]int{50: 0, 49: 1} {
+		fs := hostinfo.FileSystem{TotalBytes: 100 << 30, FreeBytes: free << 30, SharedBytes: 40 << 30}
+		found := snapshotRoom(map[string]peers.HostInfo{"a": {FileSystems: []hostinfo.FileSystem{fs}}}, nil)
+		if len(found) != alarms || alarms > 0 && !strings.Contains(found[0].Line(), "need 40.0 GiB to overwrite") {
+			t.Errorf("%d GiB free: %+v", free, found)
+		}
+	}
+}

@@ -90,21 +90,36 @@ func (c *Cloner) Piece(dst, src *os.File, offset, end int64) (next int64, err er
 	if end, err = pieceEnd(src, offset, end&^(Align-1)); err != nil {
 		return 0, err
 	}
-	if err := unix.SyncFileRange(int(src.Fd()), offset, end-offset, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
-		return 0, fmt.Errorf("write back %s: %w", src.Name(), err)
+	if end, err = writeBack(src, offset, end); err != nil {
+		return 0, err
 	}
 	for _, f := range []*os.File{src, dst} { // writeback splits extents, and those of dst have to be freed
 		if end, err = pieceEnd(f, offset, end); err != nil {
 			return 0, err
 		}
 	}
-	began := time.Now()
-	err = cloneRange(dst, src, offset, end)
-	if c.busy += time.Since(began); c.busy > time.Millisecond {
+	defer c.pause(time.Now())
+	return end, cloneRange(dst, src, offset, end)
+}
+
+func (c *Cloner) pause(busySince time.Time) {
+	if c.busy += time.Since(busySince); c.busy > time.Millisecond {
 		time.Sleep(min(c.busy, time.Second))
 		c.busy = 0
 	}
-	return end, err
+}
+
+// writeBack cleans the pages of a range. It shortens the range while that takes long, because more get dirty meanwhile.
+func writeBack(f *os.File, offset, end int64) (int64, error) {
+	for ; ; end = offset + (end-offset)/4&^(Align-1) {
+		began := time.Now()
+		if err := unix.SyncFileRange(int(f.Fd()), offset, end-offset, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
+			return 0, fmt.Errorf("write back %s: %w", f.Name(), err)
+		}
+		if time.Since(began) < 5*time.Millisecond || end-offset <= 1<<20 {
+			return end, nil
+		}
+	}
 }
 
 func pieceEnd(f *os.File, offset, end int64) (int64, error) {
@@ -142,4 +157,29 @@ func File(ctx context.Context, dst, src *os.File, size int64, progress func(offs
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// Release closes a writable file. If that is the end of the file, its blocks are first freed piece by piece: freeing a
+// fragmented file at once delays the fsyncs of others.
+func Release(f *os.File) {
+	defer f.Close()
+	var st unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &st) != nil || st.Nlink > 0 {
+		return
+	}
+	for _, lease := range []int{unix.F_WRLCK, unix.F_UNLCK} { // granted only if nobody else has the file open
+		if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, lease); err != nil {
+			return
+		}
+	}
+	var c Cloner
+	for at := int64(0); at < st.Size; {
+		end, err := pieceEnd(f, at, st.Size)
+		began := time.Now()
+		if err != nil || unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, end-at) != nil {
+			return
+		}
+		c.pause(began)
+		at = end
+	}
 }

@@ -3,6 +3,7 @@ package reflink
 import (
 	"bytes"
 	"crypto/rand"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -60,8 +61,9 @@ func TestClone(t *testing.T) {
 			src, dst, pieces := create(t, dir), create(t, dir), 0
 			write(src, size-4*Align, 4*Align)
 			write(src, 0, 4*Align)
+			check(src.Sync())
 			check(File(t.Context(), dst, src, size, func(int64) { pieces++ }))
-			if shared := must(SharedBytes(src, size)); shared != 8*Align || pieces != 1 {
+			if shared := must(SharedBytes(src, size)); shared != 8*Align || pieces > 8 {
 				t.Errorf("%d bytes are shared after %d pieces", shared, pieces)
 			}
 			diff := func() (all []int64) {
@@ -97,5 +99,17 @@ func TestCheck(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestReleaseSparesReadersAndLinks(t *testing.T) {
+	f := create(t, t.TempDir())
+	must(f.WriteString("chart"))
+	Release(f)
+	reader, writer := must(os.Open(f.Name())), must(os.OpenFile(f.Name(), os.O_RDWR, 0))
+	defer reader.Close()
+	check(os.Remove(f.Name()))
+	if Release(writer); string(must(io.ReadAll(reader))) != "chart" {
+		t.Error("the data is gone")
 	}
 }

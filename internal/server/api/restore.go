@@ -81,6 +81,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 	*answer = console.DiskJobBegun{
 		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs, FreeBytes: p.Room.FreeBytes,
 		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes,
+		Reflink: p.Found.Reflink, FullCopyReason: p.Found.FullCopyReason,
 	}
 	if p.Pauses {
 		answer.Warnings = []string{"the guest has no replica, so it is paused while its memory is saved"}
@@ -111,7 +112,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 }
 
 func (s *Server) snapshots(r *http.Request) (any, error) {
-	hosts := s.hosts(r)
+	hosts := s.d.Reports().WithSnapshots(r.Context(), s.hosts(r), r.PathValue("name"))
 	g, err := s.among(hosts, r.PathValue("name"))
 	if err != nil {
 		return nil, err
@@ -184,7 +185,7 @@ var CancelDiskJob = declare(Declaration{
 func (e *exposition) diskCopies(g *console.Guest) {
 	room := map[string]uint64{}
 	for _, n := range g.Snapshots {
-		room[n.Host] += n.Bytes
+		room[n.Host] += n.Bytes * uint64(1+n.Older) // each has a copy of the firmware variables
 	}
 	for host, bytes := range room {
 		e.gauge("pollux_guest_snapshot_bytes", float64(bytes), g.Name, host)

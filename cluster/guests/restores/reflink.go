@@ -1,0 +1,135 @@
+package restores
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
+)
+
+// reflinkLevel is the cluster level from which no host can go back to a version that does not read reflink snapshots.
+const reflinkLevel = 4
+
+// checkReflink returns why a snapshot, clone or restore of these disks has to be a full copy.
+func (d *Desk) checkReflink(o *opened) error {
+	for _, name := range slices.Sorted(maps.Keys(o.disks)) {
+		raw, isRaw := o.disks[name].(backups.Raw)
+		if !isRaw {
+			return errors.New("the source is not a reflink snapshot")
+		}
+		for _, dir := range []string{d.shelf.Dir(), disks.StagingDir(d.p.Config)} {
+			if _, err := os.Stat(dir); err != nil {
+				dir = filepath.Dir(dir)
+			}
+			if !reflink.Supported(dir) {
+				return fmt.Errorf("%s is not on XFS or Btrfs", dir)
+			}
+			if raw.File == nil || !disks.Shareable(name) {
+				continue
+			}
+			if err := reflink.Check(raw.File, dir); err != nil {
+				return fmt.Errorf("%s can't be reflinked: %w", name, err)
+			}
+		}
+	}
+	if len(o.disks) == 0 {
+		return errors.New("the guest has no writable disk")
+	}
+	if d.p.Node.CheckLevel(reflinkLevel) != nil {
+		return errors.New("a member of the cluster runs an earlier version")
+	}
+	if o.guest.Runs() {
+		if p, err := d.p.Keepers.Keeper(o.guest.Guest).CopyHolder(); err == nil && !p.Follows(link.BackupReflink) {
+			return errors.New("the guest's process runs an earlier version (`pollux guest renew` upgrades it)")
+		}
+	}
+	return nil
+}
+
+// beginCapture begins the files for a running guest in a directory of the daemon's own, as reflinks if possible.
+func (d *Desk) beginCapture(c *capture, dir string) (set *backups.Set, release func(), err error) {
+	a := c.began
+	from, err := d.openPresent(a)
+	if err == nil && d.checkReflink(from) == nil && c.process.Follows(link.BackupReflink) {
+		if set, err = beginReflink(dir, a, from); err == nil {
+			c.reflink = true
+			return set, from.close, nil
+		}
+		from.close()
+		return nil, nil, err
+	}
+	if err == nil {
+		from.close()
+	}
+	set, err = beginSet(dir, a)
+	return set, func() {}, err
+}
+
+func beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, error) {
+	sources := make([]backups.CloneSource, len(a.Spec.AllDisks()))
+	for i := range sources {
+		name := disks.Name(a.Spec, i)
+		raw, writable := from.disks[name].(backups.Raw)
+		if writable && raw.File == nil {
+			return nil, errDisksChanged
+		}
+		sources[i] = backups.CloneSource{File: raw.File, Copy: !disks.Shareable(name)}
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	return backups.BeginReflink(root, keeper.Series(a.Guest, a.Spec), sources)
+}
+
+// reflinkTo writes a reflink snapshot of a stopped guest.
+func (o *opened) reflinkTo(ctx context.Context, j *job, dir string) error {
+	a := o.guest
+	j.step("cloning the disks")
+	err := o.each(j, a.Spec, func(i int, disk backups.Source, tell func(int64)) error {
+		return disks.Create(ctx, filepath.Join(dir, keeper.Series(a.Guest, a.Spec)[i]+".raw"), a.Spec, i, disk, tell)
+	})
+	if err != nil {
+		return err
+	}
+	return snapshots.WriteManifest(dir, a.Guest, *o.Description)
+}
+
+// openReflink is openBackup for a reflink snapshot.
+func openReflink(dir *os.Root, path, guest string) (*opened, error) {
+	r, err := snapshots.OpenReflink(dir, guest)
+	if err != nil {
+		dir.Close()
+		return nil, err
+	}
+	o := newOpened(Found{Backup: 1, Time: r.Description.Time, Description: &r.Description, Point: r.ID(path)}, func() { r.Close(); dir.Close() })
+	o.path, o.snapshot = path, r
+	for name, disk := range r.Disks {
+		o.add(name, disk)
+	}
+	return o, nil
+}
+
+// verifySource reads a reflink snapshot before it is restored, if it is suspect or has to be copied anyway.
+func (d *Desk) verifySource(ctx context.Context, j *job, from *opened) error {
+	if from.snapshot == nil || !from.snapshot.Suspect() && d.checkReflink(from) == nil {
+		return nil
+	}
+	j.step("verifying the snapshot")
+	_, err := from.snapshot.Check(ctx, j.tell)
+	if errors.Is(err, backups.ErrDamaged) {
+		d.p.Catalog.Publish(ctx, j.From.Guest, from.path)
+	}
+	return err
+}

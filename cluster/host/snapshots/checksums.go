@@ -1,0 +1,125 @@
+package snapshots
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
+)
+
+// A checksum file has an XXH3 for each block of a disk. That of zeros is 0, so the file is as sparse as the disk.
+const (
+	sumsSuffix = ".sums"
+	sumBytes   = 8
+	blockBytes = reflink.Align
+	readBytes  = 16 * blockBytes
+)
+
+var zeroHash = xxh3.Hash(make([]byte, blockBytes))
+
+// diskCheck reads one disk of a snapshot.
+type diskCheck struct {
+	*verifier
+	name string
+	disk backups.Raw
+	sums *os.File
+}
+
+// useSums receives the checksums of the blocks from an offset on.
+type useSums func(offset int64, sums []byte) error
+
+func roundUp(n int64) int64 { return (n + blockBytes - 1) &^ (blockBytes - 1) }
+
+func (d *diskCheck) sumsSize() int64 { return roundUp(d.disk.Bytes) / blockBytes * sumBytes }
+
+func (d *diskCheck) damaged(offset int64, reason string) error {
+	d.result.Offset = offset
+	return fmt.Errorf("%w near byte %d: %s", backups.ErrDamaged, offset, reason)
+}
+
+func (d *diskCheck) store(offset int64, sums []byte) error {
+	_, err := d.sums.WriteAt(sums, offset/blockBytes*sumBytes)
+	return err
+}
+
+func (d *diskCheck) compare(offset int64, sums []byte) error {
+	want := make([]byte, len(sums))
+	if _, err := d.sums.ReadAt(want, offset/blockBytes*sumBytes); err != nil || !bytes.Equal(want, sums) {
+		return d.damaged(offset, "the data does not match its checksum")
+	}
+	return nil
+}
+
+// readRange reads from a block boundary on, without filling the page cache.
+func (d *diskCheck) readRange(offset, end int64, use useSums) error {
+	for end = roundUp(min(end, d.disk.Bytes)); offset < end && d.ctx.Err() == nil; offset += readBytes {
+		data := d.buffer[:min(readBytes, end-offset)]
+		if _, err := d.disk.ReadAt(data, offset); err != nil {
+			return d.damaged(offset, err.Error())
+		}
+		_ = unix.Fadvise(int(d.disk.File.Fd()), 0, offset+int64(len(data)), unix.FADV_DONTNEED)
+		var sums []byte
+		for block := range slices.Chunk(data, blockBytes) {
+			sums = binary.LittleEndian.AppendUint64(sums, xxh3.Hash(block)^zeroHash)
+		}
+		if err := use(offset, sums); err != nil {
+			return err
+		}
+		d.read[d.name] += int64(len(data))
+		d.progress(offset, d.disk.Bytes)
+	}
+	return context.Cause(d.ctx)
+}
+
+// readAll reads everything but holes.
+func (d *diskCheck) readAll(use useSums) error {
+	for end := int64(0); ; {
+		start, err := d.disk.NextData(roundUp(end))
+		if err != nil || start >= d.disk.Bytes {
+			return err
+		}
+		if end, err = d.disk.DataUntil(start); err != nil {
+			return err
+		}
+		if err := d.readRange(start&^(blockBytes-1), end, use); err != nil {
+			return err
+		}
+	}
+}
+
+// compareAll compares all data with the checksums. It counts both, to notice data that has become a hole.
+func (d *diskCheck) compareAll() error {
+	missing := 0
+	err := backups.Walk(d.ctx, backups.Raw{File: d.sums, Bytes: d.sumsSize()}, func(sums []byte, _ int64) error {
+		missing += countNonZero(sums)
+		return nil
+	}, func(int64) { d.progress(0, d.disk.Bytes) })
+	if err != nil {
+		return err
+	}
+	err = d.readAll(func(offset int64, sums []byte) error {
+		missing -= countNonZero(sums)
+		return d.compare(offset, sums)
+	})
+	if err == nil && missing != 0 {
+		return fmt.Errorf("%w: %d KiB of data are missing", backups.ErrDamaged, missing*blockBytes>>10)
+	}
+	return err
+}
+
+func countNonZero(sums []byte) (n int) {
+	for sum := range slices.Chunk(sums, sumBytes) {
+		if binary.LittleEndian.Uint64(sum) != 0 {
+			n++
+		}
+	}
+	return n
+}

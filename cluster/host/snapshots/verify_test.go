@@ -1,0 +1,147 @@
+package snapshots
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/tests/loopdev"
+)
+
+func value[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func punch(f *os.File, offset int64) {
+	check(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, blockBytes))
+}
+
+func TestVerifyReflink(t *testing.T) {
+	for _, kind := range []string{"xfs", "btrfs"} {
+		t.Run(kind, func(t *testing.T) { testVerify(t, loopdev.Mount(t, kind, 512<<20)) })
+	}
+}
+
+func testVerify(t *testing.T, top string) {
+	const size, data = 64<<40 - 512, 8 << 20
+	spec := pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: size}}}
+	live := value(os.Create(filepath.Join(top, "live")))
+	defer live.Close()
+	for at := int64(0); at < data; at += blockBytes {
+		value(live.WriteAt(bytes.Repeat([]byte{1}, blockBytes), at))
+	}
+	take := func() string {
+		dir := value(os.MkdirTemp(top, ""))
+		check(disks.Create(t.Context(), dir+"/g-disk0.raw", spec, 0, backups.Raw{File: live, Bytes: size}, func(int64) {}))
+		check(WriteManifest(dir, "g", backups.Description{Spec: spec}))
+		return dir
+	}
+	expect := func(what, path string, damaged bool, read int64, siblings ...string) restorepoint.Point {
+		t.Helper()
+		dir := value(os.OpenRoot(path))
+		defer dir.Close()
+		v := &verifier{Reflink: value(OpenReflink(dir, "g")), ctx: t.Context(), progress: func(int64, int64) {}}
+		defer v.Close()
+		v.findBase(siblings)
+		defer v.setBase(nil)
+		err := v.run()
+		p := ScanReflink(dir, path, "g")[0]
+		if errors.Is(err, backups.ErrDamaged) != damaged || (p.Damage != "") != damaged || p.Verified.IsZero() || v.read["disk0"] != read {
+			t.Errorf("%s: read %d bytes, want %d: %v: %+v", what, v.read["disk0"], read, err, p)
+		}
+		return p
+	}
+	// rot changes data without a trace in the file's times.
+	rot := func(dir string, change func(*os.File)) {
+		f := value(os.OpenFile(dir+"/g-disk0.raw", os.O_WRONLY, 0))
+		defer f.Close()
+		before := value(f.Stat()).ModTime()
+		change(f)
+		check(errors.Join(f.Sync(), os.Chtimes(f.Name(), before, before)))
+	}
+	one := take()
+	first := expect("the first", one, false, data)
+	punch(live, 1<<20)
+	value(live.WriteAt([]byte{2}, size-1))
+	two := take()
+	if p := expect("the second", two, false, 2*blockBytes, one); !p.Verified.Equal(first.Verified) {
+		t.Errorf("shared blocks were read at %v, not at %v", first.Verified, p.Verified)
+	}
+	expect("inherited checksums", two, false, data)
+
+	check(os.WriteFile(one+"/"+verificationFile, value(json.Marshal(verification{Time: time.Now().Add(-2 * restorepoint.VerifyInterval)})), 0o600))
+	three := take()
+	expect("a base that is due", three, false, data+2*blockBytes, one)
+	check(os.Chtimes(three+"/g-disk0.raw", time.Time{}, time.Unix(1, 0)))
+	expect("touched", three, false, data, two)
+	rot(three, func(f *os.File) { punch(f, 0) })
+	expect("a lost block", three, true, data-blockBytes)
+
+	for _, dir := range []string{one, two} {
+		rot(dir, func(f *os.File) { value(f.WriteAt([]byte{3}, 7<<20)) })
+	}
+	expect("a flipped bit", one, true, 7<<20)
+	expect("the same in a sibling", two, true, 0, one)
+	expect("only damaged siblings", take(), false, data, one, two, three)
+
+	unverified := take()
+	check(os.Chtimes(unverified+"/g-disk0.raw", time.Time{}, time.Unix(1, 0)))
+	expect("modified before it had checksums", unverified, true, 0)
+	check(os.Truncate(unverified+"/g-disk0.raw", 1))
+	if _, err := CheckReflink(t.Context(), unverified, nil); !errors.Is(err, backups.ErrDamaged) {
+		t.Errorf("truncated: %v", err)
+	}
+}
+
+func TestFirmwareVariablesStayUnshared(t *testing.T) {
+	dir, spec := loopdev.Mount(t, "xfs", 512<<20), pact.Spec{Firmware: "uefi", Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+	for i, d := range spec.AllDisks() {
+		name, size := disks.Name(spec, i), int64(d.SizeBytes)
+		live := value(os.Create(disks.Path(dir, spec, i)))
+		defer live.Close()
+		value(live.Write(bytes.Repeat([]byte{1}, int(size))))
+		check(disks.Create(t.Context(), dir+"/vars-"+name+".raw", spec, i, backups.Raw{File: live, Bytes: size}, func(int64) {}))
+		if shared := value(reflink.SharedBytes(live, size)); (shared == 0) != (name == "vars") {
+			t.Errorf("%s shares %d bytes", name, shared)
+		}
+	}
+}
+
+func TestReportOmitsOlderSnapshots(t *testing.T) {
+	s := &Shelf{}
+	for i := range 289 {
+		for _, guest := range []string{"h", "g"} {
+			s.add(hostinfo.Snapshot{Guest: guest, Name: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Planned: i > 0, Reflink: true})
+		}
+		s.Report()
+	}
+	s.drop(hostinfo.Snapshot{Guest: "g", Name: "288"})
+	var got []string
+	for _, n := range hostinfo.SnapshotsOf(s.Report(), "g", 0) {
+		got = append(got, fmt.Sprint(n.Name, "+", n.Older))
+	}
+	if !slices.Equal(got, []string{"0+0", "282+281", "283+0", "284+0", "285+0", "286+0", "287+0"}) {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,107 @@
+package restorepoints
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/loopdev"
+)
+
+// storage is "tmp" for the temporary directory or a file system such as "xfs", optionally followed by "+encrypted"; or mixed.
+type storage string
+
+// mixed covers everything in one run: XFS, full copies on host a, and encryption after the opening steps.
+const mixed storage = "mixed"
+
+func (s storage) fileSystem() string {
+	if s == mixed {
+		return "xfs"
+	}
+	return strings.TrimSuffix(string(s), "+encrypted")
+}
+
+func (s storage) encrypted() bool { return strings.HasSuffix(string(s), "+encrypted") }
+
+func (s storage) reflinks(host string) bool {
+	return (s.fileSystem() == "xfs" || s.fileSystem() == "btrfs") && (s != mixed || host != "a")
+}
+
+// mount returns the directory for a cluster. What a failed run leaves there is copied to the logs.
+func (s storage) mount(t *testing.T) string {
+	if s.fileSystem() == "tmp" {
+		return ""
+	}
+	dir := loopdev.Mount(t, s.fileSystem(), 16<<30)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log("the cluster's files are in", *logs, exec.Command("cp", "-a", dir, *logs).Run())
+		}
+	})
+	return dir
+}
+
+func (r *run) prepareStorage() {
+	if r.storage == mixed {
+		r.must(os.Symlink(r.t.TempDir(), filepath.Join(r.Node("a").Config.StateDir, "snapshots")))
+	}
+	if r.storage.encrypted() {
+		r.enableEncryption()
+	}
+}
+
+func (r *run) enableEncryption() {
+	var err error
+	r.key, err = age.GenerateX25519Identity()
+	r.must(err)
+	r.eventually(func(ctx context.Context) error {
+		return errorOf(r.api("a").EnableEncryption(ctx, console.EncryptionKeyRequest{Key: r.key.String(), Saved: true}))
+	})
+	r.encryptedSince = time.Now()
+}
+
+func (r *run) readPoint(p console.RestorePoint) (content, error) {
+	if p.Name != "" && r.storage.fileSystem() != "tmp" && p.Reflink != r.storage.reflinks(p.Hosts[0]) {
+		r.t.Fatalf("%s on %s: reflink is %t", p.Label(), r.storage, p.Reflink)
+	}
+	dir, format, suffix := p.Directory, "qcow2", fmt.Sprintf(".%d.qcow2", p.Number)
+	if p.Reflink {
+		format, suffix = "raw", ".raw"
+	} else if p.Name == "" && r.key != nil && p.Time.After(r.encryptedSince) {
+		dir = filepath.Join(r.Lab.Dir, "decrypted")
+		r.must(os.Mkdir(dir, 0o700))
+		defer os.RemoveAll(dir)
+		images, _ := filepath.Glob(filepath.Join(p.Directory, "*.qcow2.age"))
+		for _, image := range images {
+			if err := r.decrypt(image, dir); err != nil {
+				return content{}, err
+			}
+		}
+	}
+	return r.readDisks(format, len(p.Hardware.DiskBytes), func(disk int) string {
+		return filepath.Join(dir, fmt.Sprintf("%s-disk%d%s", p.Guest, disk, suffix))
+	})
+}
+
+func (r *run) decrypt(image, dir string) error {
+	in, err := os.Open(image)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	plain, err := age.Decrypt(in, r.key)
+	r.must(err)
+	out, err := os.Create(filepath.Join(dir, strings.TrimSuffix(filepath.Base(image), ".age")))
+	r.must(err)
+	return errors.Join(errorOf(io.Copy(out, plain)), out.Close())
+}
