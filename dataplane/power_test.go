@@ -1,7 +1,9 @@
 package dataplane
 
 import (
+	"bytes"
 	"debug/elf"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -160,6 +163,18 @@ func TestPanicKeeps(t *testing.T) {
 	defer core.Close()
 	if last := core.Progs[len(core.Progs)-1]; last.Filesz != guestBytes {
 		t.Errorf("a dump of %d bytes", last.Filesz)
+	}
+	keys, _ := encryption.Parse(encryption.NewKey())
+	r.order(b, link.Order{Kind: link.OrderDump, Path: path + ".age", EncryptTo: keys.Public()[0]})
+	r.until("dumped with encryption", func(pact.Assignment) bool { return b.status.Dump.Done && b.status.Dump.Path == path+".age" })
+	want, _ := os.ReadFile(path)
+	encrypted, _ := os.ReadFile(path + ".age")
+	plaintext, _, err := keys.Open(bytes.NewReader(encrypted), int64(len(encrypted)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(plaintext); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the encrypted dump differs: %v", err)
 	}
 	r.order(b, link.Order{Kind: link.OrderReset})
 	if r.ask(b) != b {

@@ -70,6 +70,7 @@ test)
 	need ld binutils
 	need iasl acpica-tools
 	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
+	need age age
 	need swtpm swtpm
 	need mkfs.xfs xfsprogs
 	need mkfs.btrfs btrfs-progs

@@ -28,7 +28,7 @@ type ProcessConfig struct {
 
 	// Resumes is the term of the suspension whose image, beside Journal, the process is to read and to go on from; 0: none.
 	Resumes pact.Term `json:"resumes,omitempty"`
-	// MemoryKey decrypts that image and no other file. It is passed in MemoryKeyVariable, so that it is never stored.
+	// MemoryKey decrypts that image and no other file. It is passed on standard input, so that it is never stored.
 	MemoryKey []byte `json:"-"`
 
 	// Disks are this host's copies, in the order of Spec.AllDisks. The process creates a file that is

@@ -37,6 +37,3 @@ type Memory struct {
 
 // EncryptsMemory is in Hello.Follows of a process that honours EncryptTo.
 const EncryptsMemory = "encrypts-memory"
-
-// MemoryKeyVariable is the environment variable with ProcessConfig.MemoryKey, in hexadecimal.
-const MemoryKeyVariable = "POLLUX_MEMORY_KEY"

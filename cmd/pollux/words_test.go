@@ -132,6 +132,7 @@ var commandLines = map[string]string{
 	"report":                "",
 	"status":                "",
 	"token":                 "ehr",
+	"encryption status":     "",
 	"site list":             "",
 	"site remove":           "ehr",
 	"site revoke":           "ehr",

@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
@@ -19,6 +20,8 @@ var StartBackup = declare(Declaration{
 	o := orders.Order{Path: q.Directory, NoFreeze: q.NoFreeze}
 	if q.Series {
 		c.what = orders.BackupSeries
+	} else if c.d.Keyring().Keys().Enabled() {
+		return nil, console.Errorf(console.CodeRefused, "%v", backups.ErrRawEncrypted)
 	}
 	if !c.before.Runs() && !q.DryRun { // it runs as a disk job
 		o.Job, o.Index = consensus.NewID(), c.d.Node().Applied()

@@ -70,7 +70,7 @@ func (s loneSite) backsUp(disk []byte) {
 func (s loneSite) gets(name string, series int) (image string) {
 	s.t.Helper()
 	s.eventually("the copy has arrived", func() bool {
-		all, _ := filepath.Glob(filepath.Join(s.depot, name, "g", "g.*", "g-disk0.1.qcow2"))
+		all, _ := filepath.Glob(filepath.Join(s.depot, name, "g", "g.*", "g-disk0.1.qcow2*"))
 		if len(all) == series {
 			image = all[series-1]
 		}

@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -55,8 +54,16 @@ func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir st
 	start := func(namespaces uintptr) (*exec.Cmd, error) {
 		cmd := exec.Command(program[0], append(slices.Clone(program[1:]), "dataplane", "--config", base+configSuffix)...)
 		cmd.Stdout, cmd.Stderr = out, out
-		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules), link.MemoryKeyVariable+"="+hex.EncodeToString(cfg.MemoryKey))
+		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: namespaces}
+		if cfg.MemoryKey != nil {
+			key, err := filledPipe(cfg.MemoryKey)
+			if err != nil {
+				return nil, err
+			}
+			defer key.Close()
+			cmd.Stdin = key
+		}
 		return cmd, cmd.Start()
 	}
 	var cmd *exec.Cmd
@@ -90,6 +97,19 @@ func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir st
 	}()
 	go p.converse(ctx)
 	return p, nil
+}
+
+// filledPipe returns a pipe with a few bytes, which a process can read even if the daemon dies.
+func filledPipe(content []byte) (*os.File, error) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	if _, err := w.Write(content); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
 }
 
 func writeConfig(path string, cfg link.ProcessConfig) error {
