@@ -61,11 +61,14 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 		if p.Memory {
 			kind += "+memory"
 		}
+		if p.Encrypted {
+			kind += ", encrypted"
+		}
 		rows = append(rows, []string{p.ID, when(p.Time), kind, string(p.Status), p.GuestState, bytesText(uint64(p.Bytes)), when(p.Verified), p.Location()})
 	}
 	table(w, rows)
 	for _, p := range points {
-		if p.Status == restorepoint.Damaged {
+		if p.Status == restorepoint.Damaged || p.Status == restorepoint.Locked {
 			fmt.Fprintf(w, "%s: %s\n", p.ID, p.Damage)
 		}
 	}

@@ -212,6 +212,9 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	a, exists := c.p.Node.Guest(guest)
 	owner := c.Owner(a)
 	adopt := func(p restorepoint.Point) bool {
+		if p.MissingKey != "" { // its ID and its owner are unknown
+			return false
+		}
 		incomplete := p.Damage != "" && p.Verified.IsZero() // it may be in the middle of being renamed or deleted
 		return adoptAll || p.Name != "" || !incomplete && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture))
 	}

@@ -50,7 +50,8 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 		at, here := slot{p.Directory, p.Number}, slices.Contains(p.Hosts, s.Host)
 		switch f, exists := found[at]; {
-		case f.MissingKey != "": // its ID may be unknown
+		case f.MissingKey != "" && (here || f.ID == p.ID): // without the key, its ID may be unknown
+			delete(found, at)
 			if here && len(p.Hosts) > 1 {
 				listed[i] = p.without(s.Host, now)
 			} else if here {
@@ -67,7 +68,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 	}
 	for _, f := range s.Found {
-		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && f.MissingKey == "" && s.Adopt(f) {
+		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && s.Adopt(f) {
 			f.Hosts = []string{s.Host}
 			listed = append(listed, f)
 		}

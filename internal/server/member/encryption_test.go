@@ -79,7 +79,7 @@ func TestEncryptedBackups(t *testing.T) {
 
 	// A new cluster needs the backup's key and nothing else.
 	fresh, restore := newLoneSite(t, "n"), console.RestoreRequest{Directory: p.dir}
-	fresh.encrypts(savedKey())
+	fresh.encrypts(first) // an older backup is readable, and must not be substituted
 	says(t, "with another key", second(fresh.client.Restore(ctx, "g", restore)), console.CodeRefused, "add-key")
 	fresh.ok(fresh.client.AddEncryptionKey(ctx, next))
 	fresh.does(fresh.client.Restore(ctx, "g", restore))
