@@ -17,6 +17,7 @@ type memFile struct {
 	data, durable []byte
 	later         []change // since the last sync
 	syncs         int
+	written       int // bytes
 	fail          func() error
 }
 
@@ -53,6 +54,7 @@ func (c change) do(b []byte) []byte {
 }
 
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
+	f.written += len(p)
 	if err := f.broken(); err != nil {
 		return 0, err
 	}

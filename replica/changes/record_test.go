@@ -3,6 +3,7 @@ package changes
 import (
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -295,6 +296,33 @@ func BenchmarkMark(b *testing.B) {
 	for b.Loop() {
 		if err := r.Mark(0, 4096, 4096); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+// On a large disk, whatever holds the lock that writes need touches only the sectors that change.
+func TestLargeDisk(t *testing.T) {
+	const last = 64<<40/RegionBytes - 1
+	b := newBed(t, 64<<40)
+	for i := range int64(3) {
+		id := checkpoint.BaseID{byte(i + 1)}
+		b.Begin(id)
+		b.mark(0, i<<40, 1)
+		b.Prepare()
+		b.f.written = 0
+		if err := b.Commit(id); err != nil {
+			t.Fatal(err)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		b.mark(0, last*RegionBytes, 1)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; b.f.written != 4*sector || int(allocated) > len(b.f.data)+1<<20 { // Sync copies the file
+			t.Errorf("%d bytes written, %d allocated", b.f.written, allocated)
+		}
+		b.open()
+		if m := b.Since(id); b.Count() != 2 || m.Next(0, 0, last) != i<<40/RegionBytes || !m.Has(0, last) {
+			t.Errorf("base %d has %d regions", i, b.Count())
 		}
 	}
 }

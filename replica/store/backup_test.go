@@ -204,7 +204,7 @@ func TestBackupWhileAWriteHangs(t *testing.T) {
 		cfg, to := twoDisks(t, diskBytes)
 		s := open(t, cfg)
 		hung, done := s.Disks()[0], make(chan error, 1)
-		hung.beginWrite(0, 1, false)
+		hung.beginWrite(0, 1)
 		go func() {
 			_, err := s.Backup(t.Context(), files(to...), BackupOptions{})
 			done <- err

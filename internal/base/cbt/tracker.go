@@ -28,10 +28,11 @@ type Tracker struct {
 	file   *cacheFile
 	header header
 
-	mu     sync.Mutex     // taken after io, and never held during I/O
-	stale  Bitmap         // written blocks that may still have an entry in the file
-	cached map[int64]bool // the segments that may have entries; changed under both locks
-	passes []*Pass
+	mu      sync.Mutex     // taken after io, and never held during I/O
+	stale   Bitmap         // written blocks that may still have an entry in the file
+	cached  map[int64]bool // the segments that may have entries; changed under both locks
+	writing [][2]int64     // the blocks [first, end) of each write in progress
+	passes  []*Pass
 }
 
 // Recovery is what the record of changes knows: the byte ranges that were written since a base.
@@ -121,12 +122,22 @@ func (t *Tracker) succeeded(err error) bool {
 	return err == nil
 }
 
-// Invalidate must be called before a range is written or zeroed, and again afterwards.
-func (t *Tracker) Invalidate(offset, n int64, zeroed bool) {
+// BeginWrite must be called before a range is written or zeroed.
+func (t *Tracker) BeginWrite(offset, n int64) {
 	first, end := Blocks(offset, n)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.writing = append(t.writing, [2]int64{first, end})
 	t.markStale(first, end)
+}
+
+// EndWrite must follow, also if the write has failed.
+func (t *Tracker) EndWrite(offset, n int64, zeroed bool) {
+	first, end := Blocks(offset, n)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i := slices.Index(t.writing, [2]int64{first, end})
+	t.writing = slices.Delete(t.writing, i, i+1)
 	for _, p := range t.passes {
 		if zeroed {
 			p.zeroed.Add(first, min(end, p.blocks))
@@ -224,7 +235,7 @@ func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
 	t.mu.Lock()
 	for i, sum := range sums {
 		block, entry := first+int64(i), (*Sum)(entries[i*SumBytes:])
-		if p.written.Has(block) || p.zeroed.Has(block) {
+		if p.written.Has(block) || p.zeroed.Has(block) || slices.ContainsFunc(t.writing, func(w [2]int64) bool { return w[0] <= block && block < w[1] }) {
 			continue
 		}
 		t.cached[block/SegmentBlocks] = true

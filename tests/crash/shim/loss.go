@@ -19,6 +19,9 @@ func (p plain) Sector(int, int) bool { return p.data }
 // Nothing keeps only what was durable.
 var Nothing Loss = plain{}
 
+// Everything keeps all that was written.
+var Everything Loss = plain{true, true, true}
+
 // Chance keeps a part of each kind of what was not durable, often all or nothing.
 func Chance(r *rand.Rand) Loss {
 	p := func() float64 { return min(1, max(0, r.Float64()*2-0.5)) }

@@ -608,7 +608,7 @@ static enum wait do_info(struct call *k)
 	line(&t, "tcp_segments_out_of_order", tcp_counters.out_of_order);
 	line(&t, "tcp_bad_checksums", tcp_counters.bad_checksum);
 	text_add(&t, "\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n");
-	text_add(&t, "\r\n# Load (LEDGER.DIRTY pages_per_second bytes_per_page [pages]; LEDGER.BURN 0|1; LEDGER.COUNT; LEDGER.SYNC bytes [RANDOM]; LEDGER.SYNCED; LEDGER.TIME; LEDGER.POWEROFF)\r\n");
+	text_add(&t, "\r\n# Load (LEDGER.DIRTY pages_per_second bytes_per_page [pages]; LEDGER.BURN 0|1; LEDGER.COUNT; LEDGER.SYNC bytes [RANDOM]; LEDGER.SCATTER blocks; LEDGER.SYNCED; LEDGER.TIME; LEDGER.POWEROFF)\r\n");
 	line(&t, "ledger_dirty_pages_per_second", load.pages_per_second);
 	line(&t, "ledger_dirty_bytes_per_page", load.bytes_per_page);
 	line(&t, "ledger_dirty_arena_pages", load.pages);
@@ -660,6 +660,14 @@ static enum wait do_sync(struct call *k)
 	bool random = k->argc == 3;
 	if (!parse_signed(k->argv[1], &bytes) || bytes < 0 || (random && !is(k->argv[2], "RANDOM")) || !load_sync((u64)bytes, random))
 		return answer(k, "-ERR LEDGER.SYNC bytes(0 to 65536, whole blocks of the journal disk, which must be there) [RANDOM]\r\n");
+	return answer(k, "+OK\r\n");
+}
+
+static enum wait do_scatter(struct call *k)
+{
+	s64 blocks;
+	if (!parse_signed(k->argv[1], &blocks) || blocks < 0 || !load_scatter((u64)blocks))
+		return answer(k, "-ERR LEDGER.SCATTER blocks(1 or more; needs the journal disk)\r\n");
 	return answer(k, "+OK\r\n");
 }
 
@@ -723,6 +731,7 @@ static const struct command {
     {"LEDGER.BURN", do_burn, 2, 2, 0},
     {"LEDGER.COUNT", do_count, 1, 1, 0},
     {"LEDGER.SYNC", do_sync, 2, 3, 0},
+    {"LEDGER.SCATTER", do_scatter, 2, 2, 0},
     {"LEDGER.SYNCED", do_synced, 1, 1, 0},
     {"LEDGER.TIME", do_time, 1, 1, 0},
     {"LEDGER.POWEROFF", do_poweroff, 1, 1, 0},

@@ -252,6 +252,7 @@ void journal_step(u64 now)
 }
 
 u64 journal_spare_bytes(void) { return state > DEAD ? super.half_sectors * SECTOR : 0; }
+u64 journal_spare_start(void) { return half_start(super.active ^ 1) * SECTOR; }
 u32 journal_unit(void) { return unit; }
 
 void journal_spare_write(u64 offset, u32 bytes, u64 noise)

@@ -39,6 +39,7 @@ void journal_disk_done(bool ok);
 // The half of the disk that is not in use has room for writes that mean nothing, for measurements. What it holds is never taken
 // for a journal: that would need the salt of the next one.
 u64 journal_spare_bytes(void); // 0: there is no disk
+u64 journal_spare_start(void); // in bytes
 u32 journal_unit(void);        // writes are multiples of it
 // Writes noise there and makes it durable with a FLUSH; load_synced hears of the end. Does nothing while the journal needs the disk.
 void journal_spare_write(u64 offset, u32 bytes, u64 noise);

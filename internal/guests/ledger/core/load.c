@@ -14,6 +14,7 @@ static u8 *arena;
 static u64 since, done; // the pace: pages written since then
 static u64 next_page;
 static u64 sync_at; // where the next write to the disk goes
+static u64 scatter_until; // load.synced at which load_scatter is done; 0: it is not running
 static u64 noise = 0x9e3779b97f4a7c15;
 
 void load_init(void *memory, u64 bytes)
@@ -49,19 +50,33 @@ bool load_sync(u64 bytes, bool random)
 		return false;
 	load.sync_bytes = (u32)bytes;
 	load.sync_random = random;
-	sync_at = 0;
+	sync_at = scatter_until = 0;
+	return true;
+}
+
+bool load_scatter(u64 blocks)
+{
+	if (!blocks || !load_sync(SYNC_MOST, true))
+		return false;
+	scatter_until = load.synced + blocks;
 	return true;
 }
 
 void load_synced(bool ok)
 {
 	load.synced += ok;
-	if (!ok)
+	if (!ok || load.synced == scatter_until)
 		load.sync_bytes = 0;
 }
 
 static void sync_more(void)
 {
+	if (scatter_until) {
+		u64 align = -journal_spare_start() % SYNC_MOST;
+		u64 blocks = (journal_spare_bytes() - align) / SYNC_MOST;
+		journal_spare_write(align + next_noise() % blocks * SYNC_MOST, SYNC_MOST, noise);
+		return;
+	}
 	u64 writes = min_u64(journal_spare_bytes(), SYNC_AREA) / load.sync_bytes;
 	u64 n = load.sync_random ? next_noise() : sync_at++;
 	journal_spare_write(n % writes * load.sync_bytes, load.sync_bytes, next_noise());

@@ -21,6 +21,8 @@ bool load_dirty(u64 pages_per_second, u64 bytes_per_page, u64 pages);
 // Writes so many bytes to the disk and makes them durable, again and again, one write after the other. 0 ends it. False: there is
 // no disk for it, or it can't write so many.
 bool load_sync(u64 bytes, bool random);
+// The same for a number of aligned blocks of 64 KiB, anywhere in the spare half of the disk.
+bool load_scatter(u64 blocks);
 void load_synced(bool ok); // a write has ended
 // A short piece of work, some tens of microseconds at most.
 void load_run(u64 now);

@@ -1,0 +1,240 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+)
+
+// large is a cluster with a large guest. Its data is in the half of disk 0 that LEDGER.SCATTER writes to.
+type large struct {
+	*demo.Stage
+	t       *testing.T
+	backups string
+	made    int // backups in that directory
+}
+
+const largeGuest = demo.GuestName
+
+// sparseDisks add up to 64 TiB. ext4 has no files of 16 TiB.
+var sparseDisks = strings.Fields(strings.Repeat("--disk size=13T ", 4) + "--disk size=12T")
+
+// newLarge starts the guest on host a alone.
+func newLarge(t *testing.T, o demo.Options, dataBytes int64, create ...string) *large {
+	o.NoGuest = true
+	l := &large{Stage: newStageWith(t, o), t: t, backups: t.TempDir()}
+	l.must(os.MkdirAll(filepath.Dir(l.disk("a")), 0o700))
+	f, err := os.Create(l.disk("a"))
+	l.must(err)
+	defer f.Close()
+	_, err = io.CopyN(io.NewOffsetWriter(f, dataBytes), rand.NewChaCha8([32]byte{}), dataBytes)
+	l.must(err)
+	l.must(f.Sync())
+	l.guest("create", append([]string{"--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
+		"--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", fmt.Sprint("size=", 2*dataBytes)}, create...)...)
+	return l
+}
+
+func (l *large) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l *large) await(what string, done func() bool) {
+	l.t.Helper()
+	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(began) > 5*time.Minute {
+			l.t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func (l *large) disk(host string) string {
+	return filepath.Join(l.Node(host).Config.GuestDir(largeGuest), "disk0.raw")
+}
+
+// on runs `pollux guest COMMAND NAME ARGS` on a member.
+func (l *large) on(member, command string, args ...string) string {
+	l.t.Helper()
+	out, err := l.Node(member).Command(l.t.Context(), "", append(strings.Fields("guest "+command+" "+largeGuest), args...)...)
+	l.must(err)
+	return out
+}
+
+func (l *large) guest(command string, args ...string) string {
+	l.t.Helper()
+	return l.on("w", command, args...)
+}
+
+func (l *large) protected() *console.Guest {
+	l.t.Helper()
+	g, err := l.AwaitWhole(l.t.Context())
+	l.must(err)
+	return g
+}
+
+func (l *large) connect() (c *history.Conn) {
+	l.await("the guest to accept connections", func() bool {
+		ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Second)
+		defer cancel()
+		raw, err := l.Dial(ctx)
+		if err == nil {
+			c = history.NewConn(raw)
+			l.t.Cleanup(func() { raw.Close() })
+		}
+		return err == nil
+	})
+	return c
+}
+
+// scatter has the guest overwrite random blocks of its data.
+func (l *large) scatter(blocks int64) {
+	c := l.connect()
+	do := func(words ...string) int64 {
+		r, err := c.Do(words...)
+		l.must(err)
+		return r.Number
+	}
+	until := do("LEDGER.SYNCED") + blocks
+	do("LEDGER.SCATTER", fmt.Sprint(blocks))
+	l.await("the scattered writes", func() bool { return do("LEDGER.SYNCED") >= until })
+}
+
+// readBy returns what a host's processes for the guest have read from files and sockets, by the kernel's count.
+func (l *large) readBy(host string) (total int64) {
+	all, err := l.Node(host).Processes()
+	l.must(err)
+	for _, p := range all {
+		if counts, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.PID)); err == nil && slices.Contains(p.Argv, "dataplane") {
+			n, err := strconv.ParseInt(strings.Fields(string(counts))[1], 10, 64)
+			l.must(err)
+			total += n
+		}
+	}
+	return total
+}
+
+// refreshes counts how often a host has updated its changed block tracking.
+func (l *large) refreshes(host string) (n int) {
+	logs, _ := filepath.Glob(filepath.Join(l.Node(host).Config.RunDir, "guests", "*.log"))
+	for _, path := range logs {
+		text, _ := os.ReadFile(path)
+		n += strings.Count(string(text), "changed block tracking refreshed")
+	}
+	return n
+}
+
+// backUp makes the next backup on a host. It returns the bytes that the host says it has read from the disks.
+func (l *large) backUp(host string) int64 {
+	l.t.Helper()
+	var result struct {
+		Of int64 `json:"of"`
+	}
+	l.must(json.Unmarshal([]byte(l.on(host, "backup", "--to", l.backups, "--host", host, "-o", "json")), &result))
+	l.made++
+	return result.Of
+}
+
+// thenRefreshed runs a backup or an export, and waits for the work that follows it on both hosts.
+func (l *large) thenRefreshed(do func()) {
+	a, b := l.refreshes("a"), l.refreshes("b")
+	do()
+	l.await("both hosts to refresh their tracking", func() bool { return l.refreshes("a") > a && l.refreshes("b") > b })
+}
+
+// checkBackup compares the data in the last backup with a host's disk.
+func (l *large) checkBackup(host string) {
+	l.t.Helper()
+	chain, err := backups.Open(filepath.Join(l.backups, fmt.Sprintf("%s-disk0.%d.qcow2", largeGuest, l.made)), encryption.Keys{})
+	l.must(err)
+	defer chain.Close()
+	disk, err := os.Open(l.disk(host))
+	l.must(err)
+	defer disk.Close()
+	sum := func(r io.ReaderAt) uint64 {
+		h := xxh3.New()
+		_, err := io.CopyBuffer(h, io.NewSectionReader(r, chain.Size()/2, chain.Size()/2), make([]byte, 1<<20))
+		l.must(err)
+		return h.Sum64()
+	}
+	if sum(chain) != sum(disk) {
+		l.t.Fatalf("backup %d differs from the disk on %s", l.made, host)
+	}
+}
+
+// A guest with 64 TiB of sparse disks keeps its changed block tracking through everything that moves or restarts it.
+func TestLargeDisks(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	const data, changed = 64 << 20, 2
+	l := newLarge(t, demo.Options{Silence: time.Second}, data, sparseDisks...)
+	l.guest("hosts", "a,b")
+	l.protected()
+	l.thenRefreshed(func() {
+		if read := l.backUp("b"); read < data || read > 2*data {
+			t.Errorf("the full backup has read %d bytes", read)
+		}
+	})
+	incremental := func(after, host string, limit int64) {
+		t.Helper()
+		if read := l.backUp(host); read == 0 || read > limit {
+			t.Errorf("after %s, %s has read %d bytes; want at most %d", after, host, read, limit)
+		}
+		l.checkBackup(host)
+	}
+	const tight = 2 * changed * cbt.BlockBytes
+	l.scatter(changed)
+	l.must(l.Switchover(t.Context()))
+	incremental("a switchover", l.protected().Replica, tight)
+
+	l.scatter(changed)
+	l.failOver("b")
+	incremental("a failover", "a", tight)
+	l.bringBack("b")
+	l.scatter(changed)
+	incremental("its power loss", "b", data-1) // whole regions of the record of changes
+
+	l.scatter(changed)
+	l.guest("stop", "--yes")
+	l.backUp("a")
+	l.checkBackup("a")
+	l.guest("start")
+	g := l.protected()
+	l.scatter(changed)
+	incremental("a restart", g.Replica, tight+2*cbt.BlockBytes+changed*cbt.BlockBytes)
+}
+
+func (l *large) failOver(primary string) {
+	l.Ignore(primary, true)
+	l.must(l.Node(primary).PowerOff())
+	_, err := l.AwaitGuest(l.t.Context(), "the failover", func(g *console.Guest) bool { return g.Primary != primary })
+	l.must(err)
+	l.connect()
+}
+
+func (l *large) bringBack(host string) {
+	l.Ignore(host, false)
+	l.must(l.Node(host).Start())
+	l.protected()
+}

@@ -1,0 +1,243 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tests/loopdev"
+)
+
+const (
+	changedBlocks = 50 << 20 / cbt.BlockBytes
+	benchRounds   = 5
+	// shortestWindow is for how long client waits are recorded at least, with and without an operation.
+	shortestWindow = 2 * time.Second
+)
+
+func benchSession(t *testing.T) bool {
+	if os.Getenv("POLLUX_BENCH_SIZE") == "" {
+		t.Skip("a measurement: run `make bench-size`")
+	}
+	return session(t)
+}
+
+// longestWait returns the longest time that a client waits for a durable write while fn runs.
+func (l *large) longestWait(fn func()) (longest time.Duration) {
+	c := l.connect()
+	var done atomic.Bool
+	var client sync.WaitGroup
+	client.Go(func() {
+		for ; !done.Load(); time.Sleep(10 * time.Millisecond) {
+			began := time.Now()
+			if _, err := c.Do("INCR", "n"); err != nil {
+				l.t.Error(err)
+				return
+			}
+			longest = max(longest, time.Since(began))
+		}
+	})
+	defer client.Wait()
+	defer done.Store(true)
+	fn()
+	return // with what the client has seen when it has ended
+}
+
+func timed(fn func()) time.Duration {
+	began := time.Now()
+	fn()
+	return time.Since(began)
+}
+
+func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// measure runs an operation in rounds, each followed by an idle window of the same length. It returns the median time.
+func (l *large) measure(name string, rounds int, prepare, operation func()) time.Duration {
+	var took, during, without []time.Duration
+	for i := range rounds {
+		if prepare != nil {
+			prepare()
+		}
+		unix.Sync()
+		during = append(during, l.longestWait(func() {
+			took = append(took, timed(operation))
+			time.Sleep(shortestWindow - took[i])
+		}))
+		l.awaitIdle()
+		without = append(without, l.longestWait(func() { time.Sleep(max(shortestWindow, took[i])) }))
+	}
+	ratio, report := float64(slices.Max(during))/float64(slices.Max(without)), l.t.Logf
+	if ratio > 2 {
+		report = l.t.Errorf
+	}
+	report("RESULT %-28s %7.2f s; longest wait %6.1f ms, without %6.1f ms: %.1fx", name, median(took).Seconds(), slices.Max(during).Seconds()*1e3, slices.Max(without).Seconds()*1e3, ratio)
+	return median(took)
+}
+
+// awaitIdle waits for the end of background work, such as the verification of a backup.
+func (l *large) awaitIdle() {
+	used := func() (total time.Duration) {
+		for _, host := range []string{"a", "b"} {
+			cpu, _ := l.Node(host).CPUTime("")
+			total += cpu
+		}
+		return total
+	}
+	l.await("idle hosts", func() bool {
+		before := used()
+		time.Sleep(300 * time.Millisecond)
+		return used()-before < 30*time.Millisecond
+	})
+	unix.Sync()
+}
+
+func (l *large) snapshot() { l.on("b", "snapshot create", fmt.Sprint("s", time.Now().UnixNano())) }
+
+func (l *large) export(script string) {
+	sums := filepath.Join(l.backups, "sums")
+	args := []string{"--sums", sums, "--", "sh", "-ec", script}
+	if _, err := os.Stat(sums); err == nil {
+		args = append([]string{"--since", sums}, args...)
+	}
+	l.on("b", "export", args...)
+}
+
+// Every operation on a guest with 64 TiB of sparse disks and 256 MiB of data. The scrub runs throughout.
+func TestBenchSparseDisks(t *testing.T) {
+	if !benchSession(t) {
+		return
+	}
+	l := newLarge(t, demo.Options{Silence: time.Second}, 256<<20, sparseDisks...)
+	l.must(l.AddHost(t.Context(), "c"))
+	change := func() { l.scatter(changedBlocks) }
+	l.measure("first copy", 1, nil, func() { l.guest("hosts", "a,b"); l.protected() })
+	l.measure("full backup", 1, nil, func() { l.backUp("b") })
+	l.measure("incremental backup", benchRounds, change, func() { l.backUp("b") })
+	l.measure("snapshot", benchRounds, nil, l.snapshot)
+	l.measure("export", 2, change, func() {
+		l.export(`for d in $POLLUX_DISKS; do nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/$d.nbd" null:; done`)
+	})
+	l.measure("restore as a new guest", 1, nil, func() { l.guest("restore", "--from", l.backups, "--as", "copy", "--isolated", "--yes") })
+	l.measure("grow by 3 TiB", 1, nil, func() { l.guest("set", "--disk-size", "5=15T") })
+	l.measure("resync", 1, func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
+	l.measure("replica move", 1, nil, func() {
+		l.guest("hosts", "a,c")
+		l.await("the new replica", func() bool { return l.protected().Replica == "c" })
+	})
+	t.Logf("RESULT failover: longest wait %v", l.longestWait(func() { l.failOver("a") }))
+}
+
+// The same scattered changes in 2 GiB and in 20 GiB of data, on XFS.
+func TestBenchData(t *testing.T) {
+	if !benchSession(t) {
+		return
+	}
+	var backup, snapshot [2]time.Duration
+	for i, gib := range []int64{2, 20} {
+		t.Run(fmt.Sprint(gib, "GiB"), func(t *testing.T) { backup[i], snapshot[i] = benchData(t, gib<<30) })
+	}
+	for name, took := range map[string][2]time.Duration{"incremental backup": backup, "snapshot": snapshot} {
+		if slices.Max(took[:]) >= 2*slices.Min(took[:]) {
+			t.Errorf("RESULT %s: %v differ by a factor of two", name, took)
+		}
+	}
+}
+
+func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
+	l := newLarge(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 200<<30), Silence: time.Second, Patience: 5 * time.Minute}, data)
+	l.must(os.MkdirAll(filepath.Dir(l.disk("b")), 0o700))
+	l.must(exec.Command("cp", "--reflink=always", l.disk("a"), l.disk("b")).Run()) // saves disk space
+	l.guest("hosts", "a,b")
+	l.protected()
+	l.thenRefreshed(func() { t.Logf("RESULT full backup: %v", timed(func() { l.backUp("b") })) })
+	change := func() { l.scatter(changedBlocks); l.awaitIdle() }
+	var read, counted int64
+	backup = l.measure("incremental backup", benchRounds, change, func() {
+		before := l.readBy("b")
+		read = max(read, l.backUp("b"))
+		counted = max(counted, l.readBy("b")-before)
+	})
+	t.Logf("RESULT read: %.1f MiB of the disk; %.1f MiB by the kernel's count, with checksums, scrub and checkpoints", float64(read)/(1<<20), float64(counted)/(1<<20))
+	if counted > 2*changedBlocks*cbt.BlockBytes {
+		t.Error("that is more than twice what has changed")
+	}
+	l.checkBackup("b")
+	snapshot = l.measure("snapshot", benchRounds, change, l.snapshot)
+
+	l.must(os.RemoveAll(l.backups))
+	restic := func(args ...string) {
+		cmd := exec.Command("restic", append(args, "--no-cache", "--repo", l.backups)...)
+		cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=benchmark")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	restic("init")
+	first := timed(func() { restic("backup", l.disk("b")) })
+	change()
+	t.Logf("RESULT restic: first backup %v, after the changes %v", first, timed(func() { restic("backup", l.disk("b")) }))
+	return backup, snapshot
+}
+
+// A failover with little and with 8 GiB of memory in use.
+func TestBenchMemory(t *testing.T) {
+	if !benchSession(t) {
+		return
+	}
+	for _, mib := range []int64{0, 8192} {
+		t.Run(fmt.Sprint(mib, "MiB"), func(t *testing.T) { benchMemory(t, mib) })
+	}
+}
+
+func benchMemory(t *testing.T, mib int64) {
+	l := newLarge(t, demo.Options{Silence: time.Second, Patience: 5 * time.Minute}, 16<<20, append([]string{"--memory", "11G"}, sparseDisks...)...)
+	l.connect()
+	l.fillMemory("a", mib<<20)
+	l.guest("hosts", "a,b")
+	l.protected()
+	l.awaitIdle()
+	t.Logf("RESULT switchover: longest wait %v", l.longestWait(func() { l.must(l.Switchover(t.Context())) }))
+	g := l.protected()
+	l.awaitIdle()
+	t.Logf("RESULT failover: longest wait %v, of which 1 s is the silence timeout", l.longestWait(func() {
+		l.must(l.Node(g.Primary).Cut(testbed.Silent))
+		l.connect()
+	}))
+}
+
+// fillMemory puts random data into the end of a solo guest's memory. Ledger uses only what is below 4 GiB.
+func (l *large) fillMemory(host string, n int64) {
+	all, err := l.Node(host).Processes()
+	l.must(err)
+	for _, p := range all {
+		files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
+		for _, path := range files {
+			if name, _ := os.Readlink(path); !strings.Contains(name, "pollux-guest-ram") {
+				continue
+			}
+			ram, err := os.OpenFile(path, os.O_WRONLY, 0)
+			l.must(err)
+			_, err = ram.Seek(-n, io.SeekEnd)
+			l.must(err)
+			_, err = io.CopyN(ram, rand.NewChaCha8([32]byte{}), n)
+			l.must(errors.Join(err, ram.Close()))
+			return
+		}
+	}
+	l.t.Fatal("the guest's memory was not found")
+}
