@@ -35,6 +35,7 @@ ln "$base/debian.squashfs" "$medium"
 # The second layer: what Pollux and its settings change in Debian's part.
 cp "$package" "$stage/pollux/pollux.deb"
 cp -r --no-preserve=mode $here/system/. "$stage/pollux"
+chmod 755 "$stage/pollux/usr/sbin/pollux-unlock"
 # shellcheck disable=SC2016 # for the inner shell
 unshare --mount sh -euc '
 	mount -t overlay -o "lowerdir=$1,upperdir=$2/pollux,workdir=$2/work" overlay "$2/root"

@@ -28,6 +28,17 @@ type site struct {
 	key string // his, for ssh
 }
 
+// newSite also returns the operator's public key and the package to install.
+func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
+	l := New(t, Options{Bare: true, Hosts: []HostOptions{}})
+	s = &site{trial: &trial{T: t, l: l, began: time.Now()}, key: filepath.Join(l.Dir, "key")}
+	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
+	public = strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
+	program, err := Program(ctx)
+	s.must("the program is built", err)
+	return s, public, parts.File(t, parts.Release(t, "../..", program, "v1.2.0", ""), "*.deb")
+}
+
 // Three bare machines become a cluster with a protected guest, which outlives its host. Nothing has a way to the internet.
 //
 //	a  starts from a CD, and somebody types at its console
@@ -36,12 +47,9 @@ type site struct {
 //
 // The CDs stay in their machines, which try them first.
 func TestAppliance(t *testing.T) {
-	l := New(t, Options{Bare: true, Hosts: []HostOptions{}})
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 	defer cancel()
-	s := &site{trial: &trial{T: t, l: l, began: time.Now()}, key: filepath.Join(l.Dir, "key")}
-	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
-	public := strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
+	s, public, deb := newSite(ctx, t)
 	a := &server{trial: s.trial, name: "a", number: 1, cables: []Network{LAN, Replication}}
 	b := &server{trial: s.trial, name: "b", number: 2, cables: []Network{LAN, LAN, Replication}}
 	w := &server{trial: s.trial, name: "w", number: 3, cables: []Network{LAN}, secure: true}
@@ -52,9 +60,6 @@ func TestAppliance(t *testing.T) {
 		return m.file("toml")
 	}
 
-	program, err := Program(ctx)
-	s.must("the program is built", err)
-	deb := parts.File(t, parts.Release(t, "../..", program, "v1.2.0", ""), "*.deb")
 	image := s.image(ctx, deb, "image.iso", "")
 	spare := a.disk("virtio-blk-pci", "SPARE")
 	a.disk("nvme,bootindex=2", "SYSTEM-a")
@@ -140,7 +145,8 @@ func (s *site) image(ctx context.Context, deb, name, answers string) string {
 	return file
 }
 
-func (s *site) installByHand(ctx context.Context, m *server, key string) {
+// installByHand chooses encryption if the server has a TPM.
+func (s *site) installByHand(ctx context.Context, m *server, key string) (recoveryKey string) {
 	s.Helper()
 	m.reads(ctx, "(ttyS1)")
 	m.presses("0")
@@ -163,10 +169,18 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) {
 	m.answers(ctx, "Proxy for updates", "")
 	m.answers(ctx, "Kernel options", emulatedKernel)
 	m.answers(ctx, "SSH public key", key)
+	if m.tpm {
+		m.answers(ctx, "Encryption of", "tpm")
+		recoveryKey = regexp.MustCompile(`[0-9-]{55}`).FindString(m.answers(ctx, "when you have saved it", ""))
+		m.answers(ctx, "Type the recovery key", recoveryKey)
+	} else {
+		m.answers(ctx, "Encryption of", "")
+	}
 	m.answers(ctx, "Root password", rootPassword)
 	m.answers(ctx, "Repeat the password", rootPassword)
 	s.Log(m.answers(ctx, "to erase nvme0n1", "nvme0n1"))
 	s.Log(m.answers(ctx, "Press Enter to restart", ""))
+	return recoveryKey
 }
 
 func (s *site) ssh(ctx context.Context, m *server, command, stdin string) (string, error) {
@@ -233,6 +247,7 @@ func (s *site) inspect(ctx context.Context, a, b, w *server) {
 		has(m, "systemctl is-system-running --wait || systemctl --failed", "running\n")
 		has(m, "systemctl is-active systemd-timesyncd apt-daily-upgrade.timer && test ! -e /usr/sbin/pollux-installer && grep -rh URIs: /etc/apt && efibootmgr",
 			"URIs: http://deb.debian.org/debian\nURIs: http://security.debian.org/debian-security\nB", "shimx64.efi")
+		has(m, "xfs_info /var/lib/pollux", "reflink=1")
 		listening := s.types(ctx, m, "ss -Hltunp", "")
 		for line := range strings.Lines(listening) {
 			if !regexp.MustCompile(`"(sshd|pollux|exe)"| 127\.`).MatchString(line) {

@@ -27,6 +27,7 @@ type server struct {
 	number byte      // last byte of its addresses
 	cables []Network // one for each card
 	secure bool      // it has Secure Boot, with Microsoft's keys
+	tpm    bool      // its state is in file("tpm")
 	drives []string  // options of the emulator
 
 	port net.Conn
@@ -34,6 +35,8 @@ type server struct {
 	said bytes.Buffer // what nobody has read yet
 	gone chan struct{}
 	cmd  *exec.Cmd
+
+	stopTPM func()
 }
 
 func (s *server) file(name string) string { return filepath.Join(s.l.Dir, s.name+"."+name) }
@@ -112,6 +115,13 @@ func (s *server) powerOn(ctx context.Context) {
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=net%d,mac=%s,romfile=", i, s.mac(i)))
 		cmd.ExtraFiles = append(cmd.ExtraFiles, tap)
 	}
+	if s.tpm {
+		control := s.startTPM(check)
+		defer control.Close()
+		cmd.Args = append(cmd.Args, "-chardev", fmt.Sprintf("socket,id=swtpm,fd=%d", 3+len(cmd.ExtraFiles)),
+			"-tpmdev", "emulator,id=tpm,chardev=swtpm", "-device", "tpm-crb,tpmdev=tpm")
+		cmd.ExtraFiles = append(cmd.ExtraFiles, control)
+	}
 	log, err := os.OpenFile(s.file("console"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	check(err)
 	cmd.Stderr = io.MultiWriter(log, s) // why it does not start is shown in place of its console
@@ -130,6 +140,23 @@ func (s *server) powerOn(ctx context.Context) {
 	s.must(s.name+" is switched on", nil)
 }
 
+// startTPM starts swtpm and returns its control socket.
+func (s *server) startTPM(check func(error)) *os.File {
+	if s.stopTPM != nil {
+		s.stopTPM()
+	}
+	check(os.MkdirAll(s.file("tpm"), 0o700))
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	check(err)
+	cmd := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+s.file("tpm"), "--ctrl", "type=unixio,clientfd=3")
+	cmd.ExtraFiles = []*os.File{os.NewFile(uintptr(pair[0]), "swtpm")}
+	defer cmd.ExtraFiles[0].Close()
+	check(emulator.Begin(cmd))
+	s.stopTPM = sync.OnceFunc(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	s.Cleanup(s.stopTPM)
+	return os.NewFile(uintptr(pair[1]), "control")
+}
+
 func (s *server) powerCut() {
 	s.must(s.name+" loses power", s.cmd.Process.Kill())
 	<-s.gone
@@ -146,7 +173,7 @@ func (s *server) Write(b []byte) (int, error) {
 var colours = regexp.MustCompile(`\x1b\[[0-9;?=!]*[A-Za-z]|\r`)
 
 // stuck is what a machine shows when it waits for help.
-var stuck = regexp.MustCompile(`Not installed: |\(initramfs\)|emergency mode`)
+var stuck = regexp.MustCompile(`Not installed: |Installation failed: (?s:.*)Press Enter|\(initramfs\)|emergency mode`)
 
 // reads waits until the console shows a text, and returns all that it has shown since the last time.
 func (s *server) reads(ctx context.Context, text string) string {

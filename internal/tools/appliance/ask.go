@@ -39,6 +39,11 @@ func (in *Installer) ask(m plan.Machine, before plan.Answers) (plan.Answers, err
 		}
 	}
 	var err error
+	if a[plan.RecoveryKey] = before[plan.RecoveryKey]; a.Encrypted() && a[plan.RecoveryKey] == "" { // a saved key stays valid
+		if a[plan.RecoveryKey], err = in.recoveryKey(); err != nil {
+			return nil, err
+		}
+	}
 	a[plan.Password], err = in.password()
 	return a, err
 }

@@ -30,6 +30,7 @@ func (b *bench) Release(context.Context)       { b.released = true }
 
 func (b *bench) Look(context.Context) (plan.Machine, error) {
 	m := plan.Machine{
+		TPM:   true,
 		Disks: []plan.Disk{{Name: "sda", Serial: "ONE", Bytes: 480e9, Holds: "ntfs \x1b[2Jrecords"}, {Name: "sdb", Serial: "TWO", Bytes: 480e9}},
 		Cards: []plan.Card{{Name: "eno1", MAC: "02:00:00:00:00:01"}, {Name: "eno2", MAC: "02:00:00:00:00:02", Link: true}},
 	}
@@ -76,7 +77,7 @@ func (b *bench) wrote(path string) string {
 
 const (
 	password  = "a dozen letters\n"
-	aWitness  = "witness\nw\nsda\n\ndhcp\n10.0.0.2\n\n\n\n\n" + password + password
+	aWitness  = "witness\nw\nsda\n\ndhcp\n10.0.0.2\n\n\n\n\n\n" + password + password
 	fileOfOne = "role = 'witness'\nname = 'w'\ndisk = 'ONE'\nerase = true\ncard = 'eno1'\naddress = 'dhcp'\npassword_hash = '$6$salt$" + hash + "'\n"
 	hash      = "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 )
@@ -105,7 +106,7 @@ func TestNothingIsWrittenUnconfirmed(t *testing.T) {
 // Wrong answers are asked for again. Who goes back keeps what he does not change.
 func TestSomebodyCorrectsHimself(t *testing.T) {
 	b := &bench{}
-	again := "\nW!\n\nsdb\n\n\nnone\n\n\n\n\nshort\n" + password + "not the same at all\n" + password + password
+	again := "\nW!\n\nsdb\n\n\nnone\n\n\n\n\n\nshort\n" + password + "not the same at all\n" + password + password
 	shown, err := b.run(t, aWitness+"no\n"+again+"sdb\n\n")
 	if err != nil || strings.Contains(shown, "dozen") {
 		t.Fatalf("%v\n%s", err, shown)

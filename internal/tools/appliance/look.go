@@ -141,8 +141,9 @@ func (Server) Look(ctx context.Context) (plan.Machine, error) {
 	if err != nil {
 		return plan.Machine{}, err
 	}
+	_, noTPM := os.Stat("/dev/tpmrm0") // a TPM 1.2 has no such device
 	cmdline, err := os.ReadFile("/proc/cmdline")
-	return plan.Machine{Disks: disks(all), Cards: cards(cardsDir), Cmdline: string(cmdline)}, err
+	return plan.Machine{Disks: disks(all), Cards: cards(cardsDir), TPM: noTPM == nil, Cmdline: string(cmdline)}, err
 }
 
 // Answers reads the file of answers; nil: there is none.

@@ -28,6 +28,7 @@ func (Server) Do(ctx context.Context, s plan.Step) error {
 // Release lets go of the disk after a step has failed.
 func (Server) Release(ctx context.Context) {
 	_, _ = command(ctx, "", "umount", "--recursive", plan.Root) // it may not have come so far
+	_, _ = command(ctx, "", "cryptsetup", "close", plan.Volume)
 }
 
 func write(root string, f plan.File) error {

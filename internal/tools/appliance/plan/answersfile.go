@@ -46,6 +46,9 @@ func Read(file []byte, m Machine) (Answers, error) {
 	} else if hash == "" && a[SSHKeys] == "" {
 		wrong = append(wrong, fmt.Errorf("login would be impossible: set %s, %s or both", PasswordHash, SSHKeys))
 	}
+	if err := checkRecoveryKey(a); err != nil {
+		wrong = append(wrong, fmt.Errorf("%s: %w", RecoveryKey, err))
+	}
 	if len(wrong) > 0 {
 		return nil, errors.Join(wrong...)
 	}
@@ -71,7 +74,7 @@ func decode(file []byte) (a Answers, confirmed bool, err error) {
 	}
 	confirmed = all[erase] == true
 	delete(all, erase)
-	known := []string{string(PasswordHash)}
+	known := []string{string(PasswordHash), string(RecoveryKey)}
 	for _, q := range Questions {
 		known = append(known, string(q.Key))
 	}

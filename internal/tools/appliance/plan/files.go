@@ -25,9 +25,12 @@ func files(a Answers, m Machine, id Identity) []File {
 		{Path: "/etc/hostname", Text: a[Name] + "\n"},
 		{Path: "/etc/hosts", Text: "127.0.0.1 localhost\n::1 localhost\n127.0.1.1 " + a[Name] + "\n"},
 		// By UUID: an earlier installation on another disk has the same labels.
-		{Path: "/etc/fstab", Text: fmt.Sprintf("UUID=%s / ext4 errors=remount-ro 0 1\nUUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\nUUID=%s %s ext4 noatime 0 2\n",
-			id.System, id.efi()[:4], id.efi()[4:], id.State, stateDir)},
+		{Path: "/etc/fstab", Text: fmt.Sprintf("UUID=%s / ext4 errors=remount-ro 0 1\nUUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\n%s",
+			id.System, id.efi()[:4], id.efi()[4:], stateMount(a, id))},
 		{Path: "/etc/default/grub.d/pollux.cfg", Text: fmt.Sprintf("GRUB_TIMEOUT=2\nGRUB_CMDLINE_LINUX=\"%s\"\n", kernelOptions(a, m))},
+	}
+	if a.Encrypted() {
+		all = append(all, File{Path: "/etc/crypttab", Text: fmt.Sprintf("%s UUID=%s none luks,nofail,%s\n", Volume, id.LUKS, unlockOptions)})
 	}
 	if servers := words(a[TimeServers]); len(servers) > 0 {
 		all = append(all, File{Path: "/etc/systemd/timesyncd.conf.d/pollux.conf", Text: "[Time]\nNTP=" + strings.Join(servers, " ") + "\n"})

@@ -15,6 +15,7 @@ import (
 type Machine struct {
 	Disks []Disk
 	Cards []Card
+	TPM   bool // version 2.0
 	// Cmdline is the installer's kernel command line. The installed system keeps its consoles.
 	Cmdline string
 }

@@ -23,7 +23,7 @@ var server = Machine{
 	Cmdline: "BOOT_IMAGE=/boot/vmlinuz boot=medium systemd.unit=pollux-installer.service console=tty0 console=ttyS1,115200\n",
 }
 
-var someone = Identity{"11111111-1111-4111-8111-111111111111", "abcdef01-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333", "44444444-4444-4444-8444-444444444444"}
+var someone = Identity{"11111111-1111-4111-8111-111111111111", "abcdef01-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333", "44444444-4444-4444-8444-444444444444", "55555555-5555-4555-8555-555555555555"}
 
 const (
 	publicKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA ada"
@@ -98,7 +98,11 @@ func TestWrongAnswersAreRefused(t *testing.T) {
 		"ssh_keys = 'secret'":          "must be one line",
 		"ssh_keys":                     "login would be impossible",
 		"password_hash = 'secret'":     "openssl passwd",
+		"encryption = 'yes'":           "use tpm or none",
+		"encryption = 'tpm'":           "no TPM 2.0",
+		"recovery_key = 'secret'":      "has no effect",
 
+		"encryption = 'tpm'|recovery_key = 'secret'":                    "32 to 256 characters",
 		"guest_card = '3C-EC-EF-00-00-01'":                              "eno1 is already in use",
 		"guest_card = 'eno2'|replication_card = 'eno2'":                 "eno2 is already in use",
 		"replication_card = 'eno2'":                                     "replication_address: a value is required",
@@ -222,7 +226,7 @@ func TestTheManual(t *testing.T) {
 	}
 	example := regexp.MustCompile(`(?m)^    role = .*\n(    .*\n)+`).FindString(string(page))
 	planned(t, []byte(strings.Replace(example, "ssh-ed25519 … ada", publicKey, 1)))
-	for _, q := range append(slices.Clone(Questions), Question{Key: PasswordHash}, Question{Key: erase}) {
+	for _, q := range append(slices.Clone(Questions), Question{Key: PasswordHash}, Question{Key: RecoveryKey}, Question{Key: erase}) {
 		if !strings.Contains(string(page), "| `"+string(q.Key)+"` |") {
 			t.Errorf("%s is not explained", q.Key)
 		}

@@ -34,6 +34,8 @@ const (
 	Proxy              Key = "proxy"
 	KernelOptions      Key = "kernel_options"
 	SSHKeys            Key = "ssh_keys"
+	Encryption         Key = "encryption"
+	RecoveryKey        Key = "recovery_key"  // from a file, or generated at the console
 	PasswordHash       Key = "password_hash" // only in a file
 	Password           Key = "password"      // only at the console
 )
@@ -76,6 +78,7 @@ var Questions = []Question{
 	{Proxy, "Proxy for updates (such as http://proxy:3128)", false, nil, checkProxy},
 	{KernelOptions, "Kernel options", false, nil, checkKernelOptions},
 	{SSHKeys, "SSH public key for root", false, nil, checkSSHKeys},
+	{Encryption, "Encryption of guest disks and cluster state (tpm or none)", false, nil, checkEncryption},
 }
 
 func (a Answers) host() bool   { return a[Role] == host }

@@ -21,7 +21,7 @@ const (
 var Settle = []string{"udevadm", "settle", "--timeout=600"}
 
 // Identity is what no two machines may share: random UUIDs.
-type Identity struct{ Machine, EFI, System, State string }
+type Identity struct{ Machine, EFI, System, State, LUKS string }
 
 // efi is as much of its UUID as FAT has room for.
 func (id Identity) efi() string { return strings.ToUpper(id.EFI[:8]) }
@@ -63,9 +63,11 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 		run(Settle...),
 		run("mkfs.vfat", "-F", "32", "-i", id.efi(), efi),
 		run("mkfs.ext4", "-q", "-F", "-L", "system", "-U", id.System, system),
-		run("mkfs.ext4", "-q", "-F", "-L", "pollux", "-U", id.State, "-m", "0", "-T", "largefile", state),
 		run("mount", "--mkdir", "-t", "ext4", system, Root))
-	add("Copying the system", run("cp", "--archive", Source+"/.", Root))
+	add("Preparing "+stateDir, formatState(a, id, state)...)
+	add("Copying the system",
+		run("cp", "--archive", Source+"/.", Root),
+		run("chattr", "+i", Root+stateDir)) // not even root can write there while it is not mounted
 	var written []Step
 	for _, f := range files(a, m, id) {
 		written = append(written, Step{File: &f})

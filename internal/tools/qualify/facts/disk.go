@@ -26,6 +26,9 @@ type Disk struct {
 	Holes   bool
 	Devices []Device // the real ones below all layers; none where the kernel does not tell
 
+	Reflinks   bool
+	Encryption Encryption
+
 	// Appends and Rewrites are how long it took until a write at the end of a file, and one over an old block, were durable.
 	Appends, Rewrites []time.Duration
 }
@@ -73,7 +76,7 @@ func (d Disk) Checks() []report.Check {
 		return []report.Check{d.question("durable", "Durability of").Failed(
 			fmt.Sprintf("it is in memory (%s) and does not survive a power failure", d.FileSystem), "Use a directory on a disk for "+d.For+".")}
 	}
-	checks := []report.Check{d.flush(), d.honest(), d.room()}
+	checks := []report.Check{d.flush(), d.honest(), d.room(), d.encryption(), d.reflink()}
 	for _, v := range d.Devices {
 		if v.Degraded > 0 {
 			checks = append(checks, d.question("array", "RAID array for").Warning(fmt.Sprintf("%s is missing %s", v.Name, plain.Count(v.Degraded, "disk")),

@@ -36,7 +36,8 @@ func (s system) disk(ctx context.Context, dir, what string) facts.Disk {
 		}
 	}
 	if major != 0 {
-		d.Devices = s.devices(fmt.Sprintf("sys/dev/block/%d:%d", major, minor))
+		device := fmt.Sprintf("sys/dev/block/%d:%d", major, minor)
+		d.Devices, d.Encryption = s.devices(device), s.encryption(device)
 	}
 	if err := measureFlushes(ctx, &d); err != nil {
 		d.Problem = err.Error()
@@ -202,6 +203,7 @@ func measureFlushes(ctx context.Context, d *facts.Disk) (err error) {
 	if err := measure(&d.Rewrites, func() error { return unix.Fdatasync(int(f.Fd())) }, func(int) int64 { return 0 }); err != nil {
 		return err
 	}
+	d.Reflinks = unix.IoctlFileCloneRange(int(f.Fd()), &unix.FileCloneRange{Src_fd: int64(f.Fd()), Src_length: blockBytes, Dest_offset: blockBytes}) == nil
 	d.Holes = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, blockBytes) == nil
 	return ctx.Err()
 }
