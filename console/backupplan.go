@@ -18,8 +18,10 @@ type (
 // SetBackupPlanRequest gives a guest a plan in place of the one that it has: POST /api/v1/guests/{name}/backup-plan.
 type SetBackupPlanRequest struct {
 	BackupPlan
-	Operator string `json:"operator,omitempty"`
-	DryRun   bool   `json:"dry_run,omitempty"`
+	// AllowDeletion accepts that backups are deleted which the current plan keeps by its calendar.
+	AllowDeletion bool   `json:"allow_deletion,omitempty"`
+	Operator      string `json:"operator,omitempty"`
+	DryRun        bool   `json:"dry_run,omitempty"`
 }
 
 // BackupOrder is an order about the backups of a guest of which the route says all.

@@ -23,6 +23,8 @@ type (
 // SetSiteRequest adds a site, or replaces its settings: POST /api/v1/sites. With From, the host that is asked takes the copies.
 type SetSiteRequest struct {
 	SiteSettings
+	// AllowDeletion confirms that From keeps copies for fewer periods than before.
+	AllowDeletion bool `json:"allow_deletion,omitempty"`
 	// Token goes with To, and is what the other site has answered; empty: the present one stays.
 	Token    string `json:"token,omitempty"`
 	Operator string `json:"operator,omitempty"`

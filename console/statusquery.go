@@ -102,7 +102,7 @@ func (q StatusQuery) Select(s *ClusterStatus) error {
 	for _, name := range s.AtRisk {
 		risk[name] = true
 	}
-	page, chosen := &StatusPage{Total: len(s.Guests)}, []Guest{}
+	page, chosen, shown := &StatusPage{Total: len(s.Guests)}, []Guest{}, map[string]bool{}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		if !q.fits(g) || q.AtRisk && !risk[g.Name] {
@@ -111,12 +111,13 @@ func (q StatusQuery) Select(s *ClusterStatus) error {
 		switch page.Matching++; {
 		case g.Name <= q.After:
 		case q.Limit == 0 || len(chosen) < q.Limit:
-			chosen = append(chosen, *g)
+			chosen, shown[g.Name] = append(chosen, *g), true
 		default:
 			page.Next = chosen[len(chosen)-1].Name
 		}
 	}
 	s.Guests, s.Page = chosen, page
+	s.WithoutBackupPlan = slices.DeleteFunc(slices.Clone(s.WithoutBackupPlan), func(name string) bool { return !shown[name] })
 	return nil
 }
 

@@ -107,6 +107,8 @@ type ClusterStatus struct {
 	// AtRisk are the guests that should run and don't, and those that the loss of some machine would stop, as in the answer to GET
 	// /api/v1/readiness. Until level 3: it may be missing.
 	AtRisk []string `json:"at_risk,omitzero"`
+	// WithoutBackupPlan are those of Guests that have a writable disk, and neither a backup plan nor a policy.
+	WithoutBackupPlan []string `json:"without_backup_plan,omitempty"`
 	// Forecast says whether there is room for new copies after the loss of one more host; GET /api/v1/placement has it for each host. Missing: the
 	// cluster has fewer than three hosts, or no majority.
 	Forecast *Forecast `json:"forecast,omitempty"`

@@ -93,7 +93,9 @@ var kinds = map[audit.Kind]func(*event) string{
 		"whole":     "{member} finished a scheduled backup of {guest}[ in {path}]",
 		"failed":    "a scheduled backup of {guest} failed[ on {host}][: {error:text}]",
 		"stopped":   "a scheduled backup of {guest} was cancelled on {member}",
-		"deleting":  "{member} is deleting old backups of {guest}[ in {path}]",
+		"deleting":  "{member} is deleting old backups of {guest}[ in {path}][ after number {after}]",
+		"covered":   "{guest} now follows the backup policy[ {policy}]",
+		"uncovered": "{guest} has left the backup policy[ {policy}] and has no backup plan",
 		"undeleted": "{member} can't delete old backups of {guest}[: {error:text}]",
 	}),
 	audit.SiteCopy: by("outcome", map[string]string{

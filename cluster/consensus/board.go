@@ -22,7 +22,11 @@ func (n *Node) Post(ctx context.Context, old board.Document, body any, by string
 		}
 		c.Body = b
 	}
-	v, err := n.submit(ctx, entry{Post: &c})
+	e := entry{Post: &c}
+	if l, ok := body.(interface{ Level() int }); ok { // older members would misread the document
+		e.Level = l.Level()
+	}
+	v, err := n.submit(ctx, e)
 	if err != nil {
 		return err
 	}

@@ -331,7 +331,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.tasks.Begin(func() { d.notary.Run(d.ctx) })
 	d.beginLoad()
 	d.tasks.Begin(d.endFencings)
-	planned := []scheduler.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}}
+	planned := []scheduler.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
 	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
 	d.monitor.Begin()
 	if d.isHost() {

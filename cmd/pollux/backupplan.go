@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
@@ -20,12 +21,12 @@ import (
 
 func (p *program) backupCommand() *cobra.Command {
 	plan := commandGroup("plan", "Manage scheduled backups", "")
-	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(),
+	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(), p.backupPlanAdoptCommand(),
 		p.backupOrderCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: backup plan removed; its backups remain in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
 		}))
 	return commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
-		plan, p.backupListCommand(),
+		plan, p.backupPolicyCommand(), p.backupListCommand(),
 		p.backupOrderCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: %s is stopping the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
 		}))
@@ -33,7 +34,7 @@ func (p *program) backupCommand() *cobra.Command {
 
 func (p *program) backupPlanSetCommand() *cobra.Command {
 	var r console.SetBackupPlanRequest
-	var overdue time.Duration
+	var complete func() error
 	cmd := &cobra.Command{
 		Use:   "set NAME --to DIRECTORY --when SCHEDULE",
 		Short: "Create or change a backup plan: schedule, target and retention",
@@ -42,32 +43,35 @@ other is down. Failed backups are retried and missed backups are caught up. An a
 or are overdue.
 
 DIRECTORY must exist on both hosts unless --host is set. Each backup chain gets a subdirectory, with one full backup
-followed by incremental backups. An old chain is deleted once the newer chains contain --keep backups.`,
+followed by incremental backups. An old chain is deleted once the newer chains contain --keep backups, except
+for what --keep-hourly to --keep-yearly retain. The plan takes precedence over backup policies.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if r.Directory == "" || r.When == "" {
-				return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
-			}
-			if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
-				return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
-			}
-			var err error
-			if r.Zone, err = zoneOr(r.Zone); err != nil {
+			if err := complete(); err != nil {
 				return err
 			}
-			r.Directory, r.OverdueAfterSeconds, r.Operator = filepath.Clean(r.Directory), int64(overdue/time.Second), operator()
-			if _, err := r.Complete(); err != nil {
-				return usagef("%w", err)
-			}
+			r.Operator = operator()
 			b, err := p.client().SetBackupPlan(cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
 				fmt.Fprintf(w, "guest %s is backed up to %s %s; next backup: %s\n", plain.Text(args[0]), plain.Text(r.Directory), plain.Text(planText(&r.BackupPlan)), minuteText(b.Next))
+				if b.Change != nil {
+					showRetentionEffect(cmd, w, *b.Change)
+				}
 			})
 		},
 	}
 	f := cmd.Flags()
+	complete = planFlags(f, &r.BackupPlan, &r.AllowDeletion)
+	f.StringVar(&r.Host, "host", "", "run backups on this host only")
+	dryRunFlag(f, &r.DryRun)
+	return p.withOutput(cmd)
+}
+
+// planFlags adds the flags that plans and policies share. The result checks them and completes the plan.
+func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) func() error {
+	var overdue time.Duration
 	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts")
 	f.StringVar(&r.When, "when", "", "schedule, e.g. "+schedule.Forms)
 	f.StringVar(&r.Zone, "zone", "", "time zone for --when, e.g. Europe/Berlin (default: local)")
@@ -75,14 +79,36 @@ followed by incremental backups. An old chain is deleted once the newer chains c
 	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "number of backups per chain: one full, the rest incremental")
 	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
 	f.BoolVar(&r.Check, "check", false, "verify each backup and the backups it depends on")
-	f.StringVar(&r.Host, "host", "", "run backups on this host only")
 	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "raise an alarm if a backup is not complete this long after its scheduled time")
-	dryRunFlag(f, &r.DryRun)
-	return p.withOutput(cmd)
+	calendarFlags(f, &r.Calendar)
+	f.BoolVar(allowDeletion, "allow-deletion", false, "confirm that the new retention deletes existing backups; --dry-run lists them")
+	return func() error {
+		if r.Directory == "" || r.When == "" {
+			return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
+		}
+		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
+			return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
+		}
+		var err error
+		if r.Zone, err = zoneOr(r.Zone); err != nil {
+			return err
+		}
+		r.Directory, r.OverdueAfterSeconds = filepath.Clean(r.Directory), int64(overdue/time.Second)
+		if _, err := r.Complete(); err != nil {
+			return usagef("%w", err)
+		}
+		return nil
+	}
+}
+
+func calendarFlags(f *pflag.FlagSet, c *backupplan.Calendar) {
+	for _, r := range c.Rules() {
+		f.IntVar(r.Count, "keep-"+r.Name, 0, "retention: also keep one backup for each of this many "+r.Unit)
+	}
 }
 
 func planText(p *console.BackupPlan) string {
-	return fmt.Sprintf("%s (%s), keeping %d", p.When, p.Zone, p.Keep)
+	return fmt.Sprintf("%s (%s), keeping %d%s", p.When, p.Zone, p.Keep, p.CalendarText())
 }
 
 // minuteText is a moment by this machine's clock.
@@ -187,6 +213,9 @@ func (b *guestBackups) row() []string {
 	plan, last, where, size, now := "none", "none", "-", "-", "-"
 	if b.Plan != nil {
 		plan, now = planText(b.Plan), "next at "+minuteText(b.Next)
+	}
+	if b.Policy != "" {
+		plan = "policy " + b.Policy + ": " + plan
 	}
 	if l := b.Last; l != nil {
 		last, where, size = minuteText(l.At), l.Host+":"+l.Directory, bytesText(uint64(l.Bytes))

@@ -2,6 +2,10 @@ package main
 
 // examples are the shell lines that each command's help shows. Tests parse all of them.
 var examples = map[string][]string{
+	"backup policy list":   {"pollux backup policy list"},
+	"backup policy remove": {"pollux backup policy remove clinical --dry-run"},
+	"backup policy set":    {`pollux backup policy set default --all --to /backup/pollux --when "daily 02:00" --keep-monthly 12`},
+
 	"alarm acknowledge": {`pollux alarm acknowledge 3f9a --note "replacing the disk, ticket 4711"`},
 	"alarm list":        {"pollux alarm list --by-cause"},
 	"alert add collector": {
@@ -15,6 +19,7 @@ var examples = map[string][]string{
 	"alert add webhook":   {"pollux alert add webhook chat --format slack --url-file /root/chat.url"},
 	"alert test":          {"pollux alert test night"},
 	"alert remove":        {"pollux alert remove night"},
+	"backup plan adopt":   {"pollux backup plan adopt ehr --dry-run"},
 	"backup list":         {"pollux backup list -o json"},
 	"backup plan set":     {`pollux backup plan set ehr --to /backup/pollux --when "daily 02:00" --zone Europe/Berlin --keep 14`},
 	"backup plan run":     {"pollux backup plan run ehr"},

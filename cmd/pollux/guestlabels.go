@@ -29,6 +29,7 @@ func (p *program) labelCommand(cmd *cobra.Command, request func(words []string) 
 		if err != nil {
 			return err
 		}
+		warn(cmd, g.Warnings)
 		note := g.Note
 		return p.write(cmd.OutOrStdout(), g, func(w io.Writer) {
 			markDryRun(w, o.dryRun)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,6 +67,12 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 			kind += ", encrypted"
 		}
 		rows = append(rows, []string{p.ID, when(p.Time), kind, string(p.Status), p.GuestState, bytesText(uint64(p.Bytes)), when(p.Verified), p.Location()})
+	}
+	if slices.ContainsFunc(points, func(p console.RestorePoint) bool { return p.Retention != nil }) {
+		rows[0] = append(rows[0], "RETENTION")
+		for i, p := range points {
+			rows[i+1] = append(rows[i+1], strings.Join(p.Retention, ","))
+		}
 	}
 	table(w, rows)
 	for _, p := range points {

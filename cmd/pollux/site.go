@@ -62,6 +62,7 @@ func maxAgeFlag(cmd *cobra.Command) *string {
 func (p *program) siteAcceptCommand() *cobra.Command {
 	var from console.SiteFrom
 	var dir, quota, keep, file string
+	var allowDeletion bool
 	cmd := &cobra.Command{
 		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Accept site copies from another site on this host",
 		Long: `This host receives the copies at its api_address. The token permits only uploading copies and cannot be retrieved later.
@@ -86,7 +87,7 @@ Running the command again updates the settings and replaces the token.`,
 		if err != nil {
 			return err
 		}
-		set, err := p.setSite(cmd, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: args[0], From: &from}}, *maxAge)
+		set, err := p.setSite(cmd, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: args[0], From: &from}, AllowDeletion: allowDeletion}, *maxAge)
 		if err != nil {
 			return errors.Join(err, to.discard())
 		}
@@ -104,6 +105,8 @@ Running the command again updates the settings and replaces the token.`,
 	f.StringVar(&dir, "directory", "", "existing directory for the site copies")
 	f.StringVar(&quota, "quota", "", "disk space limit for the site copies, e.g. 2T")
 	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "minimum retention of the site copies")
+	calendarFlags(f, &from.Calendar)
+	f.BoolVar(&allowDeletion, "allow-deletion", false, "confirm lowering --keep-hourly to --keep-yearly")
 	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "for failback: reuse data from the disks of deleted guests with the same names on this host")
 	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "for failback: reuse data from the guests' newest backups in this directory")
 	f.StringVar(&file, "token-file", "", "write the token to this new file")

@@ -163,6 +163,9 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	fmt.Fprintln(w)
 	guestTable(w, s.Guests)
 	describePage(w, s)
+	if len(s.WithoutBackupPlan) > 0 {
+		fmt.Fprintln(w, "no backup plan:", plain.Some(s.WithoutBackupPlan, 8))
+	}
 	for _, g := range s.Guests {
 		if hosts := outdated(&g); len(hosts) > 0 {
 			fmt.Fprintf(w, "guest %s still runs the previous version on %s\n", g.Name, strings.Join(hosts, " and "))

@@ -23,7 +23,7 @@ import (
 type attempt struct {
 	*Jobs
 	guest  pact.Assignment
-	plan   backupplan.Plan // as it was at the beginning
+	plan   backupplan.Posted // as it was at the beginning
 	day    string
 	claim  backupplan.Claim
 	mount  string // of the plan's directory
@@ -34,7 +34,7 @@ type attempt struct {
 // begin claims a backup and begins it. Guests that share a directory take turns: all at once would be no quicker, and would burden their disks.
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
-	t := &attempt{Jobs: j, guest: d.guest, plan: d.state.Plan.Plan, day: d.state.Day(now)}
+	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
 	if _, busy := j.p.Desk.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
 		return
 	}
@@ -145,10 +145,10 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		if err != nil {
 			return "", err
 		}
-		if t.plan.Continues(series(all)) && (!full || all[len(all)-1].Backups == 0) && !f.KeyChanged(all[len(all)-1].Name) {
+		if t.plan.Continues(series(all)) && t.plan.Made(all[len(all)-1].Name) && (!full || all[len(all)-1].Backups == 0) && !f.KeyChanged(all[len(all)-1].Name) {
 			return all[len(all)-1].Name, nil
 		}
-		return f.Add(all, t.day)
+		return f.Add(all, t.day+t.plan.FolderSuffix())
 	})
 	if err != nil {
 		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
@@ -182,22 +182,25 @@ func (t *attempt) readBack(ctx context.Context, folder string) error {
 // prune deletes the series that the plan does not keep. The plan counts as it is now: somebody may want to keep more than hours ago.
 func (t *attempt) prune(ctx context.Context) error {
 	plan := t.State(&t.guest).Plan
-	if plan == nil || plan.Directory != t.plan.Directory {
+	if plan == nil || plan.Directory != t.plan.Directory || plan.Policy != t.plan.Policy {
 		return nil
 	}
 	_, err := inFolders(ctx, t, func(f backups.Folders) (any, error) {
-		doomed, err := expired(ctx, f, &plan.Plan)
-		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan { // reading back takes hours, too
+		doomed, err := expired(ctx, f, plan)
+		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // reading back takes hours, too
 			return nil, err
 		}
 		var errs error
 		for _, old := range doomed {
 			// Where the event log can't be written, nobody could tell later why backups are gone.
-			detail := map[string]any{"outcome": "deleting", "path": filepath.Join(plan.Directory, old.Name), "backups": old.Backups}
+			detail := map[string]any{"outcome": "deleting", "path": filepath.Join(plan.Directory, old.Name), "backups": max(0, old.Backups-old.after)}
+			if old.after > 0 {
+				detail["after"] = old.after
+			}
 			if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
 				return nil, err
 			}
-			errs = errors.Join(errs, f.Remove(old.Name), t.p.Catalog.Deleted(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name)))
+			errs = errors.Join(errs, f.RemoveAfter(old.Name, old.after), t.p.Catalog.DeletedAfter(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name), old.after))
 		}
 		return nil, errs
 	})

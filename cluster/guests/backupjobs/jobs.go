@@ -67,6 +67,8 @@ type Jobs struct {
 	p     Parts
 	chore chore
 	began time.Time
+	// policiesApplied is the log index as of which ApplyPolicies has completed.
+	policiesApplied uint64
 
 	mu      sync.Mutex
 	planned map[string]*attempt // by guest

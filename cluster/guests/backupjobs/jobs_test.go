@@ -94,7 +94,7 @@ func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
 	if err := j.update(ctx, &a, func(s *backupplan.State) error { s.SetMount("a", dir); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	_, err = (&attempt{Jobs: j, guest: a, plan: backupplan.Plan{Directory: dir}, claim: backupplan.Claim{Host: "a"}}).make(ctx)
+	_, err = (&attempt{Jobs: j, guest: a, plan: backupplan.Posted{Plan: backupplan.Plan{Directory: dir}}, claim: backupplan.Claim{Host: "a"}}).make(ctx)
 	if err == nil || !strings.Contains(err.Error(), "nothing is mounted at "+dir) {
 		t.Errorf("the backup: %v", err)
 	}

@@ -54,14 +54,22 @@ func (j *Jobs) recordMounts(ctx context.Context, a *pact.Assignment, dir string)
 	defer cancel()
 	var found backupplan.Record
 	for _, host := range a.Spec.Hosts {
-		var mount string
-		if host == j.p.Config.Name {
-			found.SetMount(host, j.mountHere(ask, dir))
-		} else if j.alive(host) && j.p.Peers.Ask(ask, host, MountCall, dir, &mount) == nil {
-			found.SetMount(host, mount)
-		}
+		found.SetMount(host, j.askMount(ask, host, dir))
 	}
 	ctx, cancel = context.WithTimeout(ctx, postTime)
 	defer cancel()
 	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
+}
+
+// askMount is mountHere on any host.
+func (j *Jobs) askMount(ctx context.Context, host, dir string) (mount string) {
+	ctx, cancel := context.WithTimeout(ctx, directoryTime)
+	defer cancel()
+	if host == j.p.Config.Name {
+		return j.mountHere(ctx, dir)
+	}
+	if !j.alive(host) || j.p.Peers.Ask(ctx, host, MountCall, dir, &mount) != nil {
+		return ""
+	}
+	return mount
 }

@@ -111,17 +111,31 @@ func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Pla
 	return j.recordMounts(ctx, a, p.Directory)
 }
 
+var errNoPlan = fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", refusal.ErrRefused)
+
 // HasPlan refuses an order about the plan of a guest that has none.
 func (j *Jobs) HasPlan(a *pact.Assignment) error {
 	if j.State(a).Plan == nil {
-		return fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", refusal.ErrRefused)
+		return errNoPlan
 	}
 	return nil
 }
 
+// CheckRemove says why the plan of a guest can't be removed.
+func (j *Jobs) CheckRemove(a *pact.Assignment) error {
+	if plan := j.State(a).Plan; plan != nil && plan.Policy != "" {
+		return fmt.Errorf("%w: the guest follows %s: change its tags, or exclude it with the policy's --except-tag", refusal.ErrRefused, plan.Source())
+	}
+	return j.HasPlan(a)
+}
+
 // RemovePlan ends the plan of a guest. Its backups stay.
 func (j *Jobs) RemovePlan(ctx context.Context, a *pact.Assignment, operator string) error {
-	return j.unplan(ctx, a, operator, "remove-backup-plan")
+	err := j.unplan(ctx, a, operator, "remove-backup-plan")
+	if err == nil {
+		j.AwaitPolicies(ctx, *a)
+	}
+	return err
 }
 
 func (j *Jobs) unplan(ctx context.Context, a *pact.Assignment, operator, order string) error {
@@ -134,7 +148,12 @@ func (j *Jobs) unplan(ctx context.Context, a *pact.Assignment, operator, order s
 	}
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
-	return j.update(ctx, a, func(s *backupplan.State) error { s.Unplan(); return nil })
+	return j.update(ctx, a, func(s *backupplan.State) error {
+		if j.chore.planKind != backupplan.PlanKind || j.PreviewTags(a, j.tags(a)).Next == nil { // otherwise a policy takes over the record
+			s.Unplan()
+		}
+		return nil
+	})
 }
 
 // CheckRun says why the plan of a guest can't make a backup now.

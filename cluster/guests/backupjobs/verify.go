@@ -9,38 +9,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/guests/catalog"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
-
-// freshSeries is how many of the newest series are read again before each deletion. For older ones the scheduled
-// verification counts, so that a long retention does not multiply the cost.
-const freshSeries = 3
-
-// expired returns the series that a plan does not keep, after reading back those that it does. A series that turns
-// out to be damaged doesn't count, so older ones stay in its place.
-func expired(ctx context.Context, f backups.Folders, plan *backupplan.Plan) ([]backups.Folder, error) {
-	all, err := f.List(ctx)
-	if err != nil {
-		return nil, err
-	}
-	counted, verified := series(all), 0
-	for i, folder := range slices.Backward(all) {
-		if n := plan.Expired(counted); n == 0 || i < n {
-			return all[:n], ctx.Err()
-		}
-		var maxAge time.Duration
-		if verified >= freshSeries {
-			maxAge = restorepoint.VerifyInterval
-		}
-		if counted[i].Damaged = folder.Damaged || f.VerifyOlder(ctx, folder.Name, maxAge) != nil; !counted[i].Damaged {
-			verified++
-		}
-	}
-	return nil, nil
-}
 
 // Locations are the directories in which this host may have backups: those of its guests' plans, and of the last
 // backup, which 0.3.0 may have made.

@@ -128,9 +128,14 @@ func (c *Catalog) isMember(host string) bool {
 
 // Deleted removes the points of a directory that this host has deleted.
 func (c *Catalog) Deleted(ctx context.Context, guest, dir string) error {
+	return c.DeletedAfter(ctx, guest, dir, 0)
+}
+
+// DeletedAfter is Deleted for the points with a higher number; 0: for all.
+func (c *Catalog) DeletedAfter(ctx context.Context, guest, dir string, number int) error {
 	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
 		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
-			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
+			return p.Directory == dir && (number == 0 || p.Number > number) && slices.Contains(p.Hosts, c.p.Config.Name)
 		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 )
 
@@ -46,8 +47,11 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backups.Folders) erro
 	defer s.p.Catalog.Refresh(f.Owner.Guest)
 	for len(doomed) > 0 {
 		maxAge := map[string]time.Duration{}
+		for series := range t.From.Pinned(copies) { // years of copies are not read again for each deletion
+			maxAge[series] = restorepoint.VerifyInterval
+		}
 		for _, c := range copies {
-			if !slices.Contains(doomed, c.Folder) {
+			if _, pinned := maxAge[c.Folder]; !pinned && !slices.Contains(doomed, c.Folder) {
 				maxAge[c.Folder] = recentVerification
 			}
 		}
@@ -77,27 +81,35 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backups.Folder
 	if _, inspecting := d.inspections.Load(guest); err != nil || inspecting {
 		return err
 	}
+	pinned := t.From.Pinned(copies)
 	for _, series := range intersect(doomed, expired(t, copies)) {
 		if !s.stands(t) {
 			break
 		}
 		path := filepath.Join(directory(t), guest, series)
 		detail := map[string]any{"site": t.Name, "outcome": "deleting", "path": path}
+		if pinned[series] > 0 {
+			detail["after"] = pinned[series]
+		}
 		if err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
 			return err
 		}
-		if err := f.Remove(series); err != nil {
+		if err := f.RemoveAfter(series, pinned[series]); err != nil {
 			return err
 		}
-		if err := s.p.Catalog.Deleted(ctx, guest, path); err != nil {
+		if err := s.p.Catalog.DeletedAfter(ctx, guest, path, pinned[series]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// expired returns the series to delete, or to shorten to what the calendar keeps.
 func expired(t *site.Site, copies []site.Arrival) []string {
-	return site.Expired(copies, time.Duration(t.From.KeepSeconds)*time.Second, time.Now())
+	pinned := t.From.Pinned(copies)
+	return slices.DeleteFunc(site.Expired(copies, time.Duration(t.From.KeepSeconds)*time.Second, time.Now()), func(series string) bool {
+		return !slices.ContainsFunc(copies, func(c site.Arrival) bool { return c.Folder == series && c.Number > pinned[series] })
+	})
 }
 
 func intersect(a, b []string) []string {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
@@ -89,6 +90,11 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 	}
 	slices.SortStableFunc(all, func(a, b Folder) int { return cmp.Compare(a.number, b.number) })
 	return all, nil
+}
+
+// Points lists the backups in a folder by number. It reads no data of disks.
+func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point, error) {
+	return f.points(ctx, name, Never)
 }
 
 var errNotOurs = errors.New("the folder does not belong to this plan")
@@ -227,20 +233,29 @@ func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Durat
 
 // Remove deletes the owner's images in a folder, the newest first: what a failure leaves can still be restored. The folder goes, too, unless somebody
 // has put other files there.
-func (f Folders) Remove(name string) error {
+func (f Folders) Remove(name string) error { return f.RemoveAfter(name, 0) }
+
+// RemoveAfter shortens a folder's chain to the backups up to a number. With 0 it is Remove.
+func (f Folders) RemoveAfter(name string, number int) error {
 	dir, _, err := f.open(name)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	doomed, err := f.written(dir)
+	doomed, err := f.written(dir, number)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
-	for _, file := range append(doomed, damagedFile, labelFile) {
+	if number == 0 {
+		doomed = append(doomed, damagedFile, labelFile)
+	}
+	for _, file := range doomed {
 		if err := dir.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s/%s: %w", name, file, cause(err))
 		}
+	}
+	if number > 0 {
+		return nil
 	}
 	if err := dir.RemoveAll(verificationDir); err != nil {
 		return fmt.Errorf("%s: %w", name, cause(err))
@@ -251,8 +266,8 @@ func (f Folders) Remove(name string) error {
 	return nil
 }
 
-// written are the files of a folder that backups of the owner have written, the newest first.
-func (f Folders) written(dir *os.Root) (names []string, err error) {
+// written are the files of a folder that backups of the owner have written after a number, the newest first.
+func (f Folders) written(dir *os.Root, after int) (names []string, err error) {
 	entries, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {
 		return nil, err
@@ -270,7 +285,7 @@ func (f Folders) written(dir *os.Root) (names []string, err error) {
 	}
 	slices.SortFunc(files, func(a, b found) int { return cmp.Compare(b.number, a.number) })
 	for _, file := range files {
-		if !regular[file.name] {
+		if !regular[file.name] || file.number <= after {
 			continue
 		}
 		switch i, err := openImage(dir, file.name, f.Keys); {

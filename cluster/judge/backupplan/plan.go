@@ -44,6 +44,7 @@ type Plan struct {
 	Zone      string `json:"zone,omitempty"` // of When; empty: UTC
 	// Keep is how many of the newest backups can always be restored.
 	Keep int `json:"keep,omitempty"`
+	Calendar
 	// FullEvery is how many backups a series has. The first one has the whole disks.
 	FullEvery int `json:"full_every,omitempty"`
 	// Check has each backup read back before it counts as good.
@@ -74,6 +75,9 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 		return s, fmt.Errorf("a backup chain has 1 to %d backups, not %d", FullEveryMax, p.FullEvery)
 	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > overdueAfterMax:
 		return s, errors.New("the overdue threshold must be between 1 second and 31 days")
+	}
+	if err := p.CheckCounts(); err != nil {
+		return s, err
 	}
 	return schedule.Parse(p.When, p.Zone)
 }
@@ -109,7 +113,23 @@ type Posted struct {
 	Created uint64 `json:"created"` // of the guest: a later one of its name has no plan
 	// Since is when it got its times. Those before are not made up for.
 	Since time.Time `json:"since"`
+	// Policy is the one that the plan is a copy of, at PolicyVersion; empty: it is the guest's own.
+	Policy        string `json:"policy,omitempty"`
+	PolicyVersion uint64 `json:"policy_version,omitempty"`
+	// Adopted extends its retention to the folders of the guest's earlier plans and policies.
+	Adopted bool `json:"adopted,omitempty"`
 }
+
+// Source names the origin of the plan in a message.
+func (p *Posted) Source() string {
+	if p.Policy == "" {
+		return "the guest's own backup plan"
+	}
+	return "backup policy " + p.Policy
+}
+
+// Needed reports whether a guest has data to back up.
+func Needed(a *pact.Assignment) bool { return a.Spec.KeepsState() && !a.IsTrial() }
 
 // State is what the cluster knows of the backups of a guest.
 type State struct {
@@ -143,7 +163,7 @@ func Read(a *pact.Assignment, plan, record board.Document) State {
 
 // Replaced is the document for a new plan. One that is set again and again, as by a tool for configurations, is due and overdue all the same.
 func (s *State) Replaced(p Plan, now time.Time) Posted {
-	next := Posted{Plan: p, Created: s.Created, Since: now}
+	next := Posted{Plan: p, Created: s.Created, Since: now, Adopted: s.staysAdopted("", p)}
 	if old := s.Plan; old != nil && old.When == p.When && old.Zone == p.Zone {
 		next.Since = old.Since
 	}

@@ -5,7 +5,8 @@ import "time"
 // Status is what people are told of the backups of a guest.
 type Status struct {
 	Plan    *Plan    `json:"plan,omitempty"`
-	Last    *Backup  `json:"last,omitempty"` // the last good one, planned or not
+	Policy  string   `json:"policy,omitempty"` // that Plan comes from
+	Last    *Backup  `json:"last,omitempty"`   // the last good one, planned or not
 	Running *Running `json:"running,omitempty"`
 	// Next is when the plan's next attempt begins. It is past while one waits for the guest, a host or another backup.
 	Next time.Time `json:"next,omitzero"`
@@ -18,6 +19,8 @@ type Status struct {
 	Failure *Failure `json:"failure,omitempty"`
 	// Undeleted says why the plan's old backups are still there.
 	Undeleted string `json:"undeleted,omitempty"`
+	// Change is only in the response to setting a plan that affects existing backups.
+	Change *RetentionEffect `json:"change,omitempty"`
 }
 
 // Running is a backup under way.
@@ -45,6 +48,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 		return &t
 	}
 	t.Plan, t.Failure, t.Undeleted, t.Next = &s.Plan.Plan, s.Failure, s.Undeleted, s.Next(now)
+	t.Policy = s.Plan.Policy
 	t.Wanted = s.due(now) || s.Claim != nil || !s.retry().IsZero()
 	var last time.Time
 	if s.Last != nil {

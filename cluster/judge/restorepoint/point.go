@@ -89,6 +89,8 @@ type Point struct {
 	MissingKey string `json:"missing_key,omitempty"`
 	// Status is set in listings, and is not stored.
 	Status Status `json:"status,omitempty"`
+	// Retention says why the guest's backup plan keeps it, or that it has expired. It is not stored either.
+	Retention []string `json:"retention,omitempty"`
 }
 
 // WithStatus returns the point with its Status set.

@@ -68,6 +68,7 @@ type From struct {
 	QuotaBytes int64  `json:"quota_bytes"`
 	// KeepSeconds is how far back the copies reach at least; 0: DefaultKeep.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
+	backupplan.Calendar
 	// What the host has of a guest from the time when it ran here is not sent again: with ReuseDisks the disks of the deleted guest of its name, and with
 	// ReuseBackups its newest backup in that directory.
 	ReuseDisks   bool   `json:"reuse_disks,omitempty"`
@@ -83,7 +84,7 @@ func (s *Settings) Complete() error {
 	case s.To != nil:
 		errs = append(errs, s.To.check())
 	default:
-		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies"))
+		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), s.From.CheckCounts(), complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies"))
 		if s.From.ReuseBackups != "" {
 			errs = append(errs, backupplan.CheckDirectory(s.From.ReuseBackups))
 		}

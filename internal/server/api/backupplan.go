@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
@@ -22,8 +24,17 @@ var SetBackupPlan = declare(Declaration{
 		return nil, invalid(err)
 	}
 	now, state := time.Now(), c.Backups.State(&c.before)
+	old := state.Plan
 	state = state.With(state.Replaced(plan, now))
-	*b = *state.Status(now, nil)
+	effect := c.retentionEffect(backupjobs.Change{Guest: &c.before, Old: old, Next: state.Plan})
+	if *b = *state.Status(now, nil); effect.Warnings != nil {
+		b.Change = &effect
+	}
+	// Lowering only a count of recent backups needs no confirmation, which released clients could not give.
+	allowed := q.AllowDeletion || old == nil || old.Policy == "" && old.Calendar == backupplan.Calendar{}
+	if err := cmp.Or(c.d.Node().CheckLevel(plan.Level()), c.checkDeletion(effect, allowed)); err != nil {
+		return nil, err
+	}
 	return func() error { return c.Backups.SetPlan(c.ctx, &c.before, plan, q.Operator) }, c.Backups.CheckPlan(c.ctx, &c.before, plan)
 })
 
@@ -32,7 +43,7 @@ var RemoveBackupPlan = declare(Declaration{
 	Roles: admins,
 	Audit: logged("remove", "removed", "the backup plan of {guest}", opinfo.Exception),
 }, func(c *call, q *console.BackupOrder, b *console.Backups) (action, error) {
-	return func() error { return c.Backups.RemovePlan(c.ctx, &c.before, q.Operator) }, cmp.Or(c.backups(b), c.Backups.HasPlan(&c.before))
+	return func() error { return c.Backups.RemovePlan(c.ctx, &c.before, q.Operator) }, cmp.Or(c.backups(b), c.Backups.CheckRemove(&c.before))
 })
 
 var RunBackupPlan = declare(Declaration{

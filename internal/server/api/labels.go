@@ -19,5 +19,12 @@ var SetLabels = declare(Declaration{
 		return nil, invalid(err)
 	}
 	g.Tags, g.Note = next.Tags, next.Note
-	return func() error { return c.Register.SetLabels(c.ctx, &c.before, old, next, q.Operator) }, c.Register.CheckLabels(&c.before, next)
+	c.warn(c.retentionEffect(c.Backups.PreviewTags(&c.before, next.Tags)).Warnings...)
+	return func() error {
+		err := c.Register.SetLabels(c.ctx, &c.before, old, next, q.Operator)
+		if err == nil {
+			c.Backups.AwaitPolicies(c.ctx, c.before)
+		}
+		return err
+	}, c.Register.CheckLabels(&c.before, next)
 })

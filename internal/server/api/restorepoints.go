@@ -9,7 +9,9 @@ import (
 func (s *Server) restorePoints(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	points := s.d.Guests().Catalog.List(name)
-	if _, err := s.d.Node().Find(name); err != nil && len(points) == 0 {
+	if a, err := s.d.Node().Find(name); err == nil {
+		points = s.d.Guests().Backups.State(&a).Plan.Explain(points)
+	} else if len(points) == 0 {
 		return nil, err
 	}
 	return console.RestorePoints{Points: append([]console.RestorePoint{}, points...)}, nil

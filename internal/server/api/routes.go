@@ -82,6 +82,7 @@ func (s *Server) endpoints() []endpoint {
 		post[console.ContinueRequest, console.Session]("/api/v1/session/continue", s.continueSession, "Continue a session that another member has handed over"),
 		get[[]console.Receiver]("/api/v1/receivers", readers, s.receivers, "List alert receivers"),
 		get[console.Encryption]("/api/v1/encryption", everyUser, s.encryption, "List the encryption keys and the hosts that lack them"),
+		get[[]console.BackupPolicyStatus]("/api/v1/backup-policies", everyUser, s.backupPolicies, "List the backup policies in order of precedence"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sites.Greeting, sites.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),
 		post[backups.Parcel, sites.Answer]("/api/v1/deposit/offer", s.deposit(s.offerCopy), "Between sites: offer a copy"),

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,12 +38,16 @@ var SetSite = declare(Declaration{
 		"send-to-site": logged("send", "began to send", "copies to the site {site}", opinfo.Data|opinfo.Exception),
 	},
 }, func(c *call, q *console.SetSiteRequest, out *console.SiteSet) (action, error) {
-	if err := invalid(q.Complete()); err != nil {
+	if err := cmp.Or(invalid(q.Complete()), c.d.Node().CheckLevel(q.Level())); err != nil {
 		return nil, err
 	}
 	if out.SiteSettings = q.SiteSettings; q.To != nil {
 		t, err := c.Sites.CheckSend(c.ctx, q.SiteSettings, q.Token)
 		return func() error { return c.Sites.Send(c.ctx, t, q.Operator) }, err
+	}
+	if old, _ := c.Sites.Find(q.Name); old.From != nil && q.From.ShorterThan(old.From.Calendar) && !q.AllowDeletion { // as when only a new token is wanted
+		return nil, console.Errorf(console.CodeNeedsConfirmation,
+			"the site keeps recent%s copies, and would delete some: repeat that retention, or confirm with --allow-deletion (API: allow_deletion)", old.From.CalendarText())
 	}
 	t, err := c.Sites.CheckAccept(c.ctx, q.SiteSettings)
 	return func() (err error) {

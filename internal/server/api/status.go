@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/daemon"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
@@ -100,6 +101,11 @@ func (s *Server) asStatus(p *picture.Picture) *console.ClusterStatus {
 		Leader: p.Leader, RaftTerm: p.Term, RaftIndex: p.Index, Level: p.Level, Behind: p.Behind,
 		Quorum:  console.Quorum{Voters: q.Voters, Reachable: q.Reachable, Needed: q.Needed, Tolerates: q.Tolerates, Healthy: q.Healthy},
 		Members: make([]console.Member, 0, len(p.Members)), Guests: asGuests(p.Guests),
+	}
+	for i := range p.Guests {
+		if g := &p.Guests[i]; (g.Backups == nil || g.Backups.Plan == nil) && backupplan.Needed(&g.Assignment) {
+			out.WithoutBackupPlan = append(out.WithoutBackupPlan, g.Guest)
+		}
 	}
 	for _, m := range p.Members {
 		o := console.Member{

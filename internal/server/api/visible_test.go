@@ -29,8 +29,11 @@ var seen = map[string]string{
 		backupplan.Backup: Directory Host
 		backupplan.Failure: Error Host
 		backupplan.Plan: Directory Host When Zone
+		backupplan.RetentionEffect: Warnings
 		backupplan.Running: Host
-		backupplan.Status: Undeleted
+		backupplan.Status: Policy Undeleted
+		backupplan.Policy: ExceptTag Name Tag
+		backupplan.PolicyStatus: Guests
 		site.Copy: Error Guest
 		site.From: Directory Host ReuseBackups
 		site.Settings: Name
@@ -39,7 +42,7 @@ var seen = map[string]string{
 		console.Account: Session
 		console.CPU: Brand Features Kernel Level MSRList Microcode Policy Problem Vendor XCR0
 		console.CertificateTimes: Serial
-		console.ClusterStatus: Alarms Apart AtRisk Behind Cluster Headlines Host Leader Revision Role Sentence Troubles Version
+		console.ClusterStatus: Alarms Apart AtRisk Behind Cluster Headlines Host Leader Revision Role Sentence Troubles Version WithoutBackupPlan
 		console.StatusPage: Next
 		console.Event: Actor Detail Guest Host Kind
 		console.Guest: CurrentDisk Desired Detail Forced Mode Name Note Primary Replica State Tags Warnings
@@ -119,7 +122,7 @@ var seen = map[string]string{
 		console.Snapshots: Silent
 		snapshotplan.Plan: When Zone
 		console.RestorePoints: Warnings
-		restorepoint.Point: Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID
+		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID
 		restorepoint.Capture: Cluster GuestState
 		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
@@ -151,11 +154,13 @@ var seen = map[string]string{
 
 // looks are the answers to all GET requests of users, empty.
 var looks = map[string]any{
-	"GET /api/v1/receivers":  []console.Receiver{},
-	"GET /api/v1/seals":      console.Seals{},
-	"GET /api/v1/tasks":      console.Tasks{},
-	"GET /api/v1/encryption": console.Encryption{},
-	"GET /api/v1/sites":      []console.Site{},
+	"GET /api/v1/receivers":       []console.Receiver{},
+	"GET /api/v1/seals":           console.Seals{},
+	"GET /api/v1/tasks":           console.Tasks{},
+	"GET /api/v1/encryption":      console.Encryption{},
+	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
+
+	"GET /api/v1/sites": []console.Site{},
 
 	"GET /api/v1/guests/{name}/screen":     console.ScreenPicture{},
 	"GET /api/v1/guests/{name}/screenshot": struct{}{}, // a picture

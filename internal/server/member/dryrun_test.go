@@ -156,7 +156,12 @@ func (d *dryRuns) guests(a *machine, dir string) {
 		d.refuses(c.route, "off", c.bad)
 		d.accepts(c.route, "off", c.good)
 	}
+	d.accepts("backup-adopt", "off", "")
 	d.once("DELETE backup-plan", "off", "")
+	d.refuses("backup-adopt", "off", "")
+	d.refuses("/backup-policies", "", `"name":"gold","tag":"gold","plan":{"when":"daily 02:00","directory":"`+dir+`/missing"}`)
+	d.accepts("/backup-policies", "", `"name":"gold","tag":"gold","plan":{"when":"daily 02:00","directory":"`+dir+`"}`)
+	d.once("DELETE /backup-policies/{name}", "gold", "")
 	d.refuses("start-after", "g", `"start_after":["off"]`) // a cycle
 	d.refuses("cpu", "g", `"policy":"pair"`)
 	d.refuses("DELETE /guests/{name}", "g", `"confirm":"g"`)
@@ -206,6 +211,8 @@ func (d *dryRuns) access(a *machine, dir string) {
 	d.once("DELETE /receivers/{name}", "siem", "")
 	d.refuses("/sites", "", `"name":"north","from":{"quota_bytes":1073741824,"directory":"`+dir+`/missing"}`)
 	d.accepts("/sites", "", `"name":"north","from":{"quota_bytes":1073741824,"directory":"`+dir+`"}`)
+	d.accepts("/sites", "", `"name":"north","from":{"keep_yearly":2,"quota_bytes":1073741824,"directory":"`+dir+`"}`)
+	d.refuses("/sites", "", `"name":"north","from":{"keep_yearly":1,"quota_bytes":1073741824,"directory":"`+dir+`"}`)
 	d.refuses("/sites/{name}/takeover", "north", `"confirm":"north"`)
 	d.accepts("/sites/{name}/revoke", "north", "")
 	d.once("DELETE /sites/{name}", "north", "")

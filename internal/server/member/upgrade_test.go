@@ -16,6 +16,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -220,6 +221,8 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	restarts := spec()
 	restarts.OnPoweroff = pact.PoweroffRestart
 	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: pact.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
+	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
+	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
 	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
 	for _, name := range order {
 		if strings.Contains(err.Error(), name+" (version") != slices.Contains(old, name) {

@@ -35,7 +35,7 @@ func (c caller) Can(operation string) bool { return c.can(templateOperations[ope
 var templateOperations = map[string]permission{
 	"AcceptLog": api.AcceptLog, "AddReceiver": api.AddReceiver, "AddUser": api.AddUser, "ArchiveLogs": api.ArchiveLogs,
 	"CancelDiskJob": api.CancelDiskJob, "CreateGuest": api.CreateGuest, "IssueToken": api.IssueToken, "RenewUser": api.RenewUser,
-	"ScanBackups": api.ScanBackups, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
+	"ScanBackups": api.ScanBackups, "SetBackupPolicy": api.SetBackupPolicy, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
 	"SetSite": api.SetSite, "TestReceiver": api.TestReceiver,
 }
 
@@ -47,6 +47,8 @@ type status struct {
 	Members []member `json:"members"`
 	Guests  []guest  `json:"guests"`
 	Apart   string   `json:"apart"`
+
+	WithoutBackupPlan []string `json:"without_backup_plan"`
 	// Forecast is nil for a pair.
 	Forecast *console.Forecast `json:"forecast"`
 	Quorum   struct {

@@ -49,7 +49,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/stop-drill":      doneTo("ehr-db", "stop-drill", nil),
 	"POST /api/v1/guests/{name}/drill-plan":      doneTo("ehr-web", "drill-plan", nil),
 	"POST /api/v1/guests/{name}/backup":          doneTo("ehr-web", "backup", url.Values{"directory": {"/srv/backup"}}),
-	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", planForm),
+	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", confirmed(setPlanOrder, planForm)),
 	"DELETE /api/v1/guests/{name}/backup-plan":   doneTo("ehr-web", "no-backup-plan", nil),
 	"POST /api/v1/guests/{name}/backup-run":      doneTo("ehr-web", "backup-run", nil),
 	"POST /api/v1/guests/{name}/export-stop":     doneTo("exported", "export-stop", nil),
@@ -81,6 +81,10 @@ var given = map[string]struct {
 
 	"POST /api/v1/members/{name}/maintenance-window":   {"/hosts/a/window", url.Values{"from": {"22:00"}, "until": {"23:00"}, "zone": {"UTC"}}, "/hosts/a", `href="/hosts/a/window"`},
 	"DELETE /api/v1/members/{name}/maintenance-window": {"/hosts/a/window/cancel", nil, "/hosts/a", `action="/hosts/a/window/cancel"`},
+
+	"POST /api/v1/guests/{name}/backup-adopt": doneTo("ehr-web", "backup-adopt", nil),
+	"POST /api/v1/backup-policies":            {"/backup-policies/gold/do/edit", confirmed(ofBackupPolicies.orders[1], planForm), "/backup-policies", `/gold/do/edit"`},
+	"DELETE /api/v1/backup-policies/{name}":   {"/backup-policies/gold/do/remove", url.Values{"name": {"gold"}}, "/backup-policies", `/gold/do/remove"`},
 
 	"POST /api/v1/guest-orders":    {"/several", url.Values{"order": {"start"}, "guest": {"reports"}}, "/guests", `action="/several"`},
 	"POST /api/v1/tasks/{id}/stop": {"/tasks/3f9c1a0b5d7e2468/stop", nil, "/tasks", `href="/tasks/3f9c1a0b5d7e2468/stop"`},

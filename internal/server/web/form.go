@@ -63,6 +63,7 @@ func forms() []form {
 		{path: "/events/reviewed", order: takeReview},
 		{path: "/several", page: "several", order: takeSeveral},
 		{path: "/tasks/{id}/stop", order: stopTask},
+		{path: "/backup-policies/{name}/do/{order}", page: "order", order: ofBackupPolicies.take},
 		{path: "/placement", order: takePlacement},
 		{path: "/join", page: "joining", order: takeJoin},
 		{path: "/restore", page: "sheet", order: takeRestore},

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/pollux-ha/pollux/alert"
@@ -12,8 +14,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
-func hasPlan(g *console.Guest) bool { return g.Backups != nil && g.Backups.Plan != nil }
-func backsUp(g *console.Guest) bool { return g.Backups != nil && g.Backups.Running != nil }
+func hasPlan(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Plan != nil }
+func hasOwnPlan(g *console.Guest) bool { return hasPlan(g) && g.Backups.Policy == "" }
+func backsUp(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Running != nil }
 
 // ofPlan fills a field from the guest's plan, or from what a new one has.
 func ofPlan(field func(*console.BackupPlan) any) func(*console.Guest) string {
@@ -32,14 +35,15 @@ const readBack, notReadBack = "is read back", "is not read back"
 
 var (
 	setPlanOrder = order[*console.Guest]{
-		ID: "backup-plan", Group: schedulesGroup, Title: "Backup plan", call: bind(api.SetBackupPlan, planBody),
-		Notice: "Backs up %[1]s at these times, on the replica's host if there is one. Backups beyond the retention count are deleted. An overdue backup raises an alarm.",
-		Fields: []guestField{
+		ID: "backup-plan", Group: schedulesGroup, Title: "Backup plan", call: bind(api.SetBackupPlan, planBody), warns: alwaysWarns[*console.Guest],
+		Notice: "Backs up %[1]s at these times, on the replica's host if there is one. Backups beyond the retention are deleted. An overdue backup raises an alarm.",
+		Fields: slices.Concat([]guestField{
 			{Name: "when", Label: "Schedule", Help: "For example " + schedule.Forms, Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.When })},
 			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: ofPlan(func(p *console.BackupPlan) any { return p.Zone })},
 			{Name: "directory", Label: "Directory", Help: "Preferably a network share mounted on both hosts", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Directory })},
 			{Name: "host", Label: "Only on this host", Help: "Empty: both hosts have the directory", Now: ofPlan(func(p *console.BackupPlan) any { return p.Host })},
 			{Name: "keep", Label: "Retention (number of backups)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Keep })},
+		}, calendarFields(), []guestField{
 			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.FullEvery })},
 			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
@@ -50,10 +54,14 @@ var (
 				}
 				return notReadBack
 			})},
-		},
+		}),
+	}
+	adoptOrder = order[*console.Guest]{
+		ID: "backup-adopt", Group: copiesGroup, Title: "Adopt held backups", fits: hasPlan, checked: true, foresee: consequences, call: constant(api.AdoptBackups, console.BackupOrder{}),
+		Notice: "Applies the current retention of %[1]s to the backups of its earlier plans and policies in the same directory.",
 	}
 	removePlanOrder = order[*console.Guest]{
-		ID: "no-backup-plan", Group: copiesGroup, Title: "Remove backup plan", fits: hasPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
+		ID: "no-backup-plan", Group: copiesGroup, Title: "Remove backup plan", fits: hasOwnPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
 		Notice: "Stops scheduled backups of %[1]s and their overdue alarm. Existing backups are kept.",
 	}
 	runPlanOrder = order[*console.Guest]{
@@ -75,9 +83,34 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 		}
 		return int(n)
 	}
-	return console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{
+	return console.SetBackupPlanRequest{AllowDeletion: q.Has("warned"), BackupPlan: console.BackupPlan{
 		When: q.text("when"), Zone: q.text("zone"), Directory: q.text("directory"), Host: q.text("host"),
-		Keep: whole("keep", 1), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
+		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
 		Check: q.Get("check") == readBack, NoFreeze: hasPlan(g) && g.Backups.Plan.NoFreeze,
 	}}
+}
+
+func calendarFields() (fields []guestField) {
+	for i, r := range new(backupplan.Calendar).Rules() {
+		fields = append(fields, guestField{
+			Name: "keep_" + r.Name, Label: fmt.Sprintf("Also keep %s backups (%s)", r.Name, r.Unit), Zero: "none",
+			Now: ofPlan(func(p *console.BackupPlan) any { return *p.Rules()[i].Count }),
+		})
+	}
+	return fields
+}
+
+func calendarOf(q *formValues) (c backupplan.Calendar) {
+	for _, r := range c.Rules() {
+		*r.Count = optionalCount(q, "keep_"+r.Name)
+	}
+	return c
+}
+
+func optionalCount(q *formValues, name string) int {
+	n, err := strconv.Atoi(cmp.Or(q.text(name), "0"))
+	if err != nil {
+		q.reject("%q is not an integer", q.Get(name))
+	}
+	return n
 }

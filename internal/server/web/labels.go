@@ -1,6 +1,7 @@
 package web
 
 import (
+	"encoding/json"
 	"net/url"
 	"strings"
 
@@ -30,7 +31,11 @@ func labelsForm(name, tags, note string, wrong faults) *view {
 func takeLabels(v *visit, q url.Values) (string, *view, error) {
 	name, tags, note := v.PathValue("name"), split(q.Get("tags")), q.Get("note")
 	at := "/guests/" + url.PathEscape(name)
-	err := v.run(api.SetLabels.Request(name, console.LabelsRequest{Tags: &tags, Note: &note}), nil)
+	var said json.RawMessage
+	err := v.run(api.SetLabels.Request(name, console.LabelsRequest{Tags: &tags, Note: &note}), &said)
+	if text := consequences(said); err == nil && text != "" {
+		return "", &view{Heading: "The new tags change the backups of " + name, Tone: careful, form: "order", Body: offer{Title: "Tags", Answer: text, Page: at}}, nil
+	}
 	if err == nil {
 		return at, nil, nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
@@ -257,13 +258,14 @@ func lookOverview(v *visit) (*view, error) {
 		shown[i].Each = nil // the page of alarms has them
 	}
 	o.Body = struct {
-		Guests     []row
-		More       string
-		Alarms     []notice
-		MoreAlarms int
-		Machines   []machine
-		Forecast   *console.Forecast
-	}{rows, more, shown, left, machines, st.Forecast}
+		Guests      []row
+		More        string
+		Alarms      []notice
+		MoreAlarms  int
+		Machines    []machine
+		Forecast    *console.Forecast
+		WithoutPlan string
+	}{rows, more, shown, left, machines, st.Forecast, plain.Some(st.WithoutBackupPlan, 8)}
 	return o, nil
 }
 

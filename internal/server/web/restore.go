@@ -128,5 +128,6 @@ var diskOrders = []order[*console.Guest]{
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}
 		})},
+	adoptOrder,
 	removePlanOrder,
 }

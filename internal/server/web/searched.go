@@ -136,6 +136,7 @@ func (s *search) pages() ([]thing, error) {
 		return thing{Title: title, Link: link, Facts: []fact{{"", about}}}
 	}
 	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
+		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag"),
 		page("Placement", "/placement", "host pool and failover capacity")}
 	offer := func(p permission, pages ...thing) {
 		if s.who.can(p) {

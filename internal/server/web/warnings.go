@@ -4,16 +4,19 @@ import (
 	"encoding/json"
 	"net/url"
 	"strings"
+
+	"github.com/pollux-ha/pollux/console"
 )
 
 // consequences formats the losses and warnings in the answer to a dry run.
 func consequences(said json.RawMessage) string {
 	var answer struct {
-		Warnings []string `json:"warnings"`
+		Warnings []string                `json:"warnings"`
+		Change   console.RetentionEffect `json:"change"`
 	}
 	text := lostWithIt(said)
-	if json.Unmarshal(said, &answer) == nil && len(answer.Warnings) > 0 {
-		text += " Warning: " + strings.Join(answer.Warnings, "; ") + "."
+	if json.Unmarshal(said, &answer) == nil && len(answer.Warnings)+len(answer.Change.Warnings) > 0 {
+		text += " Warning: " + strings.Join(append(answer.Warnings, answer.Change.Warnings...), "; ") + "."
 	}
 	return strings.TrimSpace(text)
 }

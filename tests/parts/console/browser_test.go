@@ -60,6 +60,7 @@ var shown = []struct {
 	{"guest-hardware", "/guests/archive/hardware", func() *invented.Site { return night().WithBusyTabs(time.Now()) }},
 	{"guest-history", "/guests/ehr-web/history", night},
 	{"order-backup-plan", "/guests/ehr-db/do/backup-plan", night},
+	{"backup-policies", "/backup-policies", night},
 	{"placement", "/placement", func() *invented.Site { return night().WithPool() }},
 	{"seals", "/seals", func() *invented.Site { return night().WithSeals(time.Now()) }},
 	{"tasks", "/tasks", func() *invented.Site { return night().WithTasks(time.Now()) }},

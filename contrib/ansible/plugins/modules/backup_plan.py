@@ -11,6 +11,12 @@ options:
   zone: {description: "The schedule's time zone, like C(Europe/Berlin). In a new plan UTC.", type: str}
   no_freeze: {description: Leave the file systems of the guest unfrozen., type: bool}
   keep: {description: How many of the newest backups can always be restored., type: int}
+  keep_hourly: {description: Also keep one backup for each of this many hours., type: int}
+  keep_daily: {description: Also keep one backup for each of this many days., type: int}
+  keep_weekly: {description: Also keep one backup for each of this many weeks., type: int}
+  keep_monthly: {description: Also keep one backup for each of this many months., type: int}
+  keep_yearly: {description: Also keep one backup for each of this many years., type: int}
+  allow_deletion: {description: Confirm that shortening these deletes existing backups., type: bool}
   full_every: {description: Length of a backup chain. Its first backup is a full backup., type: int}
   check: {description: Read each backup back before it counts as good., type: bool}
 """
@@ -23,15 +29,18 @@ EXAMPLES = r"""
 from ..module_utils.settings import given
 from ..module_utils.task import run
 
+CALENDAR = ("keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly")
+
 
 def work(task):
     p, route = task.params, ("guests", task.params["guest"], "backup-plan")
-    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check", "no_freeze")}, when=p["schedule"]))
+    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check", "no_freeze") + CALENDAR}, when=p["schedule"]))
     guest = task.api.guest(p["guest"])
     if not guest and (task.check_mode or p["state"] == "absent"):  # in check mode an earlier task may have made it
         task.result["changed"] = task.differs({}, wanted if p["state"] == "present" else {})
         return
-    has = (guest or {}).get("backups", {}).get("plan", {})
+    backups = (guest or {}).get("backups", {})
+    has = {} if "policy" in backups else backups.get("plan", {})  # a policy's plan is not the guest's own
     if p["state"] == "absent":
         if task.differs(has, {}):
             task.order(route, {}, "DELETE")
@@ -39,12 +48,12 @@ def work(task):
     # The daemon says what it would make of the plan, with its defaults.
     plan = task.try_out(route, dict(has, **wanted))["plan"]
     if task.differs(has, plan):
-        task.order(route, plan)
+        task.order(route, dict(plan, **given(dict(allow_deletion=p["allow_deletion"]))))
 
 
 if __name__ == "__main__":
     run(work, dict(
         guest=dict(type="str", required=True), state=dict(type="str", choices=["present", "absent"], default="present"),
         directory=dict(type="str"), schedule=dict(type="str"), zone=dict(type="str"), keep=dict(type="int"), full_every=dict(type="int"), check=dict(type="bool"),
-        no_freeze=dict(type="bool"),
+        no_freeze=dict(type="bool"), allow_deletion=dict(type="bool"), **{key: dict(type="int") for key in CALENDAR}
     ))

@@ -1,0 +1,64 @@
+package backupjobs
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+)
+
+// freshChains is how many of the newest chains are read again before a chain is deleted, which happens once per full
+// backup. For older ones the scheduled verification counts, so that a long retention does not multiply the cost. It
+// also counts when chains are only shortened, which can follow every incremental backup.
+const freshChains = 3
+
+// cut is a folder that loses its backups after a number, or all if that is 0.
+type cut struct {
+	backups.Folder
+	after int
+}
+
+// expired returns what a plan does not keep, after verifying what it does. A chain that turns out to be damaged doesn't
+// count, so others stay in its place.
+func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted) ([]cut, error) {
+	folders, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	folders = slices.DeleteFunc(folders, func(f backups.Folder) bool { return !plan.Manages(f.Name) })
+	chains := make([]backupplan.Chain, len(folders))
+	for i, s := range series(folders) {
+		chains[i].Series = s
+		if chains[i].Points, err = f.Points(ctx, folders[i].Name); err != nil {
+			return nil, err
+		}
+	}
+	verified := map[int]bool{}
+decide:
+	for {
+		var cuts []cut
+		verdicts := plan.Retain(chains)
+		for i, v := range verdicts {
+			if !v.All {
+				cuts = append(cuts, cut{folders[i], v.Through})
+			}
+		}
+		deletesChain := slices.ContainsFunc(cuts, func(c cut) bool { return c.after == 0 })
+		for i, v := range slices.Backward(verdicts) {
+			if len(cuts) == 0 || !v.All && v.Through == 0 || verified[i] || chains[i].Damaged || ctx.Err() != nil {
+				continue
+			}
+			maxAge := restorepoint.VerifyInterval
+			if deletesChain && len(verified) < freshChains {
+				maxAge = 0
+			}
+			if chains[i].Damaged = f.VerifyOlder(ctx, folders[i].Name, maxAge) != nil; chains[i].Damaged {
+				continue decide
+			}
+			verified[i] = true
+		}
+		return cuts, ctx.Err()
+	}
+}

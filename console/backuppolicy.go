@@ -1,0 +1,57 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+)
+
+type (
+	// BackupPolicy is one backup plan for all guests, or for those with a tag.
+	BackupPolicy = backupplan.Policy
+	// BackupPolicyStatus is a policy with the guests that follow it.
+	BackupPolicyStatus = backupplan.PolicyStatus
+	// RetentionEffect is what a change does to existing backups.
+	RetentionEffect = backupplan.RetentionEffect
+)
+
+// SetBackupPolicyRequest creates or replaces a policy: POST /api/v1/backup-policies.
+type SetBackupPolicyRequest struct {
+	BackupPolicy
+	// AllowDeletion accepts that the new retention deletes existing backups.
+	AllowDeletion bool   `json:"allow_deletion,omitempty"`
+	Operator      string `json:"operator,omitempty"`
+	DryRun        bool   `json:"dry_run,omitempty"`
+}
+
+// BackupPolicyChange is the result of setting or removing a policy.
+type BackupPolicyChange struct {
+	Guests []string `json:"guests"` // that follow it afterwards
+	RetentionEffect
+}
+
+// BackupPolicies lists the policies by precedence.
+func (c *Client) BackupPolicies(ctx context.Context) ([]BackupPolicyStatus, error) {
+	all, err := call[[]BackupPolicyStatus](ctx, c, http.MethodGet, "/backup-policies", nil)
+	if err != nil {
+		return nil, err
+	}
+	return *all, nil
+}
+
+// SetBackupPolicy creates or replaces a policy.
+func (c *Client) SetBackupPolicy(ctx context.Context, r SetBackupPolicyRequest) (*BackupPolicyChange, error) {
+	return call[BackupPolicyChange](ctx, c, http.MethodPost, "/backup-policies", r)
+}
+
+// RemoveBackupPolicy removes a policy. Its backups stay.
+func (c *Client) RemoveBackupPolicy(ctx context.Context, name string, r BackupOrder) (*BackupPolicyChange, error) {
+	return call[BackupPolicyChange](ctx, c, http.MethodDelete, "/backup-policies/"+url.PathEscape(name), r)
+}
+
+// AdoptBackups applies a guest's retention to the backups of its earlier plans and policies in the same directory.
+func (c *Client) AdoptBackups(ctx context.Context, name string, r BackupOrder) (*RetentionEffect, error) {
+	return call[RetentionEffect](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-adopt", r)
+}
