@@ -233,7 +233,7 @@ func (p *process) takeDevice(m link.Message) {
 	switch {
 	case len(files) == 0:
 	case d.Disk != nil:
-		has.Disks, err = append(has.Disks, *d.Disk), p.addDisk(d, files[0], o.Path)
+		has.Disks, err = append(has.Disks, *d.Disk), p.addDisk(d, files, o.Path)
 	default:
 		has.Nets, err = append(has.Nets, *d.Card), p.addCard(*d.Card, files, o.Path)
 	}
@@ -253,7 +253,10 @@ func closeAll(files []*os.File) {
 	}
 }
 
-func (p *process) addDisk(d pact.Device, sent *os.File, path string) error {
+// addDisk takes the file of a disk, and that for its changed block tracking if there is one.
+func (p *process) addDisk(d pact.Device, files []*os.File, path string) error {
+	sent, rest := files[0], files[1:]
+	defer func() { closeAll(rest) }()
 	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // a file that has the disk's name
 	if sent.Close(); err != nil {
 		return err
@@ -261,6 +264,10 @@ func (p *process) addDisk(d pact.Device, sent *os.File, path string) error {
 	disk, err := p.store.Attach(os.NewFile(uintptr(fd), path), int64(d.Disk.SizeBytes), d.Disk.Plug)
 	if err != nil {
 		return err
+	}
+	if len(rest) > 0 {
+		disk.Track(rest[0])
+		rest = rest[1:]
 	}
 	watched := p.watchDisk(d.Number, disk)
 	if err := p.machine.AddDisk(diskConfig(*d.Disk, p.roles.Overlay.Disk(p.cfg.Spec.DiskIndex(d.Number), watched))); err != nil {

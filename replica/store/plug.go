@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/mark"
 )
 
@@ -64,7 +63,6 @@ func (s *Store) attach(d *Disk, plug uint32) error {
 			return err
 		}
 	}
-	d.tracker.Open(d.Name(), cbt.Stamp{}, cbt.Recovery{})
 	list := append(slices.Clip(s.all()), d)
 	if err := s.layRecord(list, sizesOf(list)); err != nil {
 		return err

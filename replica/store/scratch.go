@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
-// scratch holds blocks in numbered slots: the first memorySlots in memory, the rest in an unlinked file.
+// scratch holds blocks in numbered slots: the first memorySlots in memory, the rest in an unnamed file.
 type scratch struct {
 	dir     string
 	reserve uint64 // bytes of the file system that it leaves free
@@ -42,10 +42,7 @@ func (s *scratch) grow() (err error) {
 		return nil
 	}
 	if s.file == nil {
-		if s.file, err = os.CreateTemp(s.dir, ".backup"); err != nil {
-			return err
-		}
-		if err := os.Remove(s.file.Name()); err != nil {
+		if s.file, err = os.OpenFile(s.dir, os.O_RDWR|unix.O_TMPFILE, 0o600); err != nil {
 			return err
 		}
 	}

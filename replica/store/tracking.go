@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"os"
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
@@ -33,7 +34,8 @@ func (s *Store) openTracking() {
 		if d.ReadOnly {
 			continue
 		}
-		d.tracker.Open(d.Name(), cbt.StampOf(d.File, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
+		f, _ := cbt.OpenFile(d.Name()) // Enable reports that it is missing
+		d.tracker.Open(f, cbt.StampOf(d.File, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
 			region := int64(since.RegionBytes)
 			for k, word := range since.Disks[i] {
 				for ; word != 0; word &= word - 1 {
@@ -45,6 +47,9 @@ func (s *Store) openTracking() {
 		}})
 	}
 }
+
+// Track gives a disk that has just been attached its file from cbt.OpenFile.
+func (d *Disk) Track(f *os.File) { d.tracker.Open(f, cbt.Stamp{}, cbt.Recovery{}) }
 
 // saveTracking lets the tracking survive a crash while the record has this base.
 func (s *Store) saveTracking(base checkpoint.BaseID) {

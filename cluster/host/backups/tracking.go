@@ -50,7 +50,9 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 	}
 	var tracker cbt.Tracker
 	stamp := from.stamp() // from before reading, so that any write meanwhile voids the cache
-	tracker.Open(from.File.Name(), stamp, cbt.Recovery{})
+	if f, err := cbt.OpenFile(from.File.Name()); err == nil {
+		tracker.Open(f, stamp, cbt.Recovery{})
+	}
 	defer tracker.Close(stamp)
 	_ = tracker.Enable() // without it all data is read
 	_, baseline := s.baseline(number)

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // supplyEvery is the pause before a process gets a device again that it still wants.
@@ -83,6 +84,11 @@ func (h *Host) send(p *process.Process, a pact.Assignment, d pact.Device) {
 		files, err = taps.Open(h.Config, a, d.Number, *d.Card)
 	} else if f, failed := disks.OpenNew(h.Config.GuestDir(a.Guest), d.Number, *d.Disk); failed == nil {
 		o.Path, files = f.Name(), []*os.File{f}
+		if p.Follows(link.BackupTracking) {
+			if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk
+				files = append(files, cache)
+			}
+		}
 	} else {
 		err = failed
 	}

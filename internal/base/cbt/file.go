@@ -7,10 +7,12 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/durable"
 )
 
 // Suffix is appended to a disk's path to get that of its cache.
@@ -46,20 +48,32 @@ func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
 // cacheFile is an open and locked cache.
 type cacheFile struct{ *os.File }
 
-// openFile accepts only a plain file, because the guest's confined process can create names in the directory.
-func openFile(path string, flags int) (*cacheFile, error) {
-	f, err := os.OpenFile(path, flags|os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
+// OpenFile opens or creates the cache file of a disk, and locks it. An empty file is a cache that is not enabled.
+// It must be called with root's rights, because a confined process may not leave files in its guest's directory.
+func OpenFile(disk string) (*os.File, error) {
+	f, err := openLocked(disk + Suffix)
+	if err != nil && os.Remove(disk+Suffix) == nil { // a backup that hangs on its target may still have the file
+		if err = durable.SyncDir(filepath.Dir(disk)); err == nil {
+			f, err = openLocked(disk + Suffix)
+		}
+	}
+	return f, err
+}
+
+func openLocked(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	var st unix.Stat_t
-	if err = errors.Join(unix.Fstat(int(f.Fd()), &st), unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)); err == nil && (st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink > 1) {
+	err = errors.Join(unix.Fstat(int(f.Fd()), &st), unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB))
+	if err == nil && (st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink > 1) {
 		err = errors.New("not a regular file")
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
 	}
-	return &cacheFile{f}, nil
+	return f, nil
 }
 
 func (f *cacheFile) readHeader() (h header, valid bool) {

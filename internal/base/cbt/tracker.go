@@ -3,16 +3,12 @@ package cbt
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/pollux-ha/pollux/internal/base/durable"
 )
 
 // CompareInterval is how often all cached checksums are compared with the disk.
@@ -23,12 +19,11 @@ const CompareInterval = 30 * 24 * time.Hour
 type Tracker struct {
 	active atomic.Bool
 
-	io     sync.Mutex // guards the next three; writes to the disk never take it
-	path   string
+	io     sync.Mutex // guards the next two; writes to the disk never take it
 	file   *cacheFile
 	header header
 
-	mu      sync.Mutex     // taken after io, and never held during I/O
+	mu      sync.Mutex     // taken after io, and not held during I/O after Open
 	stale   Bitmap         // written blocks that may still have an entry in the file
 	cached  map[int64]bool // the segments that may have entries; changed under both locks
 	writing [][2]int64     // the blocks [first, end) of each write in progress
@@ -41,21 +36,19 @@ type Recovery struct {
 	Written iter.Seq2[int64, int64]
 }
 
-// Open loads the cache of a disk before anybody writes to it, and removes a cache that it can't trust.
-func (t *Tracker) Open(disk string, stamp Stamp, r Recovery) {
-	t.path = disk + Suffix
-	f, err := openFile(t.path, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+// Open takes over a file from OpenFile, or nil, before anybody writes to the disk. It empties a cache that it can't trust.
+func (t *Tracker) Open(f *os.File, stamp Stamp, r Recovery) {
+	info, err := f.Stat()
+	if err != nil {
+		f.Close()
 		return
 	}
-	if err == nil {
-		if t.load(f, stamp, r) {
-			return
-		}
-		f.Close()
-	}
-	if os.Remove(t.path) == nil {
-		_ = durable.SyncDir(filepath.Dir(t.path)) // a file that comes back fails the same checks again
+	t.io.Lock()
+	defer t.io.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.file = (&cacheFile{f}); info.Size() > 0 && !t.load(t.file, stamp, r) && f.Truncate(0) == nil {
+		_ = f.Sync() // content that comes back fails the same checks again
 	}
 }
 
@@ -77,26 +70,25 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 			t.markStale(Blocks(offset, n))
 		}
 	}
-	t.file, t.header = f, h
+	t.header = h
 	t.active.Store(true)
 	return true
 }
 
 // Enable starts an empty cache, unless the tracker is active.
-func (t *Tracker) Enable() (err error) {
+func (t *Tracker) Enable() error {
 	t.io.Lock()
 	defer t.io.Unlock()
-	if t.active.Load() || t.path == "" {
+	if t.active.Load() {
 		return nil
 	}
 	if t.file == nil {
-		t.file, err = openFile(t.path, os.O_CREATE)
+		return errors.New("the file for changed block tracking could not be opened when the disk was")
 	}
-	if t.header = (header{Magic: magic, Compared: time.Now().Unix()}); err == nil {
-		err = t.file.Truncate(0)
-	}
+	t.header = header{Magic: magic, Compared: time.Now().Unix()}
+	err := t.file.Truncate(0)
 	if err == nil {
-		err = errors.Join(t.file.commit(t.header), durable.SyncDir(filepath.Dir(t.path)))
+		err = t.file.commit(t.header)
 	}
 	if err != nil {
 		return fmt.Errorf("enable changed block tracking: %w", err)
@@ -186,7 +178,7 @@ func (t *Tracker) Close(stamp Stamp) {
 	if t.Disable(); t.file != nil {
 		t.file.Close()
 	}
-	t.file, t.path = nil, ""
+	t.file = nil
 }
 
 // CompareDue reports whether it is time for a full comparison.
