@@ -13,6 +13,7 @@ import (
 	series "github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -160,7 +161,7 @@ func TestBackupOfAPair(t *testing.T) {
 				t.Errorf("%v; the moment was near %d times", err, nears)
 			}
 		}
-		c, err := series.Open(filepath.Join(dir, "disk0.2.qcow2"))
+		c, err := series.Open(filepath.Join(dir, "disk0.2.qcow2"), encryption.Keys{})
 		if err != nil {
 			t.Fatal(err)
 		}

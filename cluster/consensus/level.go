@@ -62,15 +62,9 @@ func (m Member) told() Member {
 	return m
 }
 
-// EncryptionKind is the kind of the document with the public encryption keys. It needs level 4: an earlier host would ignore it and write plaintext.
-const EncryptionKind = "encryption"
-
 // need is the level that an entry needs: the highest one that is tagged to a field which is set, or that a value claims.
 func (e entry) need() int {
 	level := levelOf(reflect.ValueOf(e))
-	if e.Post != nil && e.Post.Kind == EncryptionKind {
-		level = max(level, 4)
-	}
 	if e.Level != 0 {
 		level = max(level, e.Level, 2) // voters of level 1 refuse the field itself
 	}

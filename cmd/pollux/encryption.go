@@ -21,11 +21,11 @@ import (
 )
 
 func (p *program) encryptionCommand() *cobra.Command {
-	return commandGroup("encryption", "Encrypt backups, site copies and memory files", `Files are encrypted in the age format. Create a recovery key, store a copy outside the cluster, and enable encryption
+	return commandGroup("encryption", "Manage the encryption of backups and memory files", `Files are encrypted in the age format. Create a recovery key, store a copy in a safe place, and enable encryption
 with it. If all hosts are lost, backups can be restored only with that key. Encryption cannot be disabled again.`,
 		p.newKeyCommand(),
 		p.keyCommand("enable", "Enable encryption with a saved recovery key", true, (*console.Client).EnableEncryption),
-		p.keyCommand("rotate", "Encrypt new files with a new recovery key", true, (*console.Client).RotateEncryptionKey),
+		p.keyCommand("rotate", "Rotate the encryption key for new files", true, (*console.Client).RotateEncryptionKey),
 		p.keyCommand("add-key", "Add recovery keys to read existing backups", false, (*console.Client).AddEncryptionKey),
 		p.withOutput(&cobra.Command{
 			Use: "status", Short: "Show the encryption keys and the hosts that lack them", Args: cobra.NoArgs,
@@ -97,7 +97,7 @@ func (p *program) keyCommand(name, short string, encrypts bool, send func(*conso
 	}
 	cmd.Flags().StringVar(&file, "key-file", "", "file with the recovery key, or - for standard input")
 	if encrypts {
-		cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the recovery key is saved outside the cluster")
+		cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the recovery key is saved in a safe place")
 	}
 	return p.withOutput(withDryRun(cmd))
 }

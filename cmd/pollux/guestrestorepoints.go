@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 func (p *program) guestRestorePointsCommand() *cobra.Command {
@@ -64,7 +65,7 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 			kind += "+memory"
 		}
 		if p.Encrypted {
-			kind += ", encrypted"
+			kind += "+encrypted"
 		}
 		rows = append(rows, []string{p.ID, when(p.Time), kind, string(p.Status), p.GuestState, bytesText(uint64(p.Bytes)), when(p.Verified), p.Location()})
 	}
@@ -76,8 +77,10 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 	}
 	table(w, rows)
 	for _, p := range points {
-		if p.Status == restorepoint.Damaged || p.Status == restorepoint.Locked {
+		if p.Status == restorepoint.Damaged {
 			fmt.Fprintf(w, "%s: %s\n", p.ID, p.Damage)
+		} else if p.Status == restorepoint.Locked {
+			fmt.Fprintf(w, "%s: %v\n", p.ID, encryption.MissingKey(p.MissingKey))
 		}
 	}
 }

@@ -13,6 +13,9 @@ var clusterWaits = map[string]string{
 	"alert test":            "receiver {1} to accept the test message",
 	"backup plan run":       "the backup of {guest}",
 	"cert renew":            "a host with the CA key to sign the certificate",
+	"encryption add-key":    "the hosts to store the key",
+	"encryption enable":     "the hosts to store the key",
+	"encryption rotate":     "the hosts to store the key",
 	"fence test":            "the fence devices to respond",
 	"guest agent":           "the agent in {guest} to respond",
 	"guest backup":          "the backup of {guest}",
@@ -67,7 +70,7 @@ var localWaits = map[string]string{
 var withoutNotice = []string{
 	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "demo agent", "demo keeper", "qualify guest",
 	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify",
-	"man-pages", "openapi", cobra.ShellCompRequestCmd,
+	"encryption new-key", "man-pages", "openapi", cobra.ShellCompRequestCmd,
 }
 
 // waitSubject completes "waiting for" for a parsed command line. It is empty where a notice would be in the way.

@@ -132,6 +132,9 @@ var commandLines = map[string]string{
 	"report":                "",
 	"status":                "",
 	"token":                 "ehr",
+	"encryption add-key":    "--key-file testdata/recovery.txt",
+	"encryption enable":     "--key-file testdata/recovery.txt --yes",
+	"encryption rotate":     "--key-file testdata/recovery.txt --yes",
 	"encryption status":     "",
 	"site list":             "",
 	"site remove":           "ehr",
@@ -167,7 +170,7 @@ var askNobody = map[string]string{
 	"config check": "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "tells of itself",
 	"disk check": "reads files", "disk create": "writes a file", "disk export": "writes a file", "disk import": "writes a file", "disk info": "reads a file", "disk resize": "writes a file",
 	"init": "founds a cluster", "setup": "founds a cluster, or joins one", "join": "speaks to another machine", "recover": "reads this machine's log", "host": "is the daemon", "daemon": "is the daemon", "witness": "is the daemon",
-	"dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "guest import": "has its test below",
+	"dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
 	"qualify": "has a report, whose texts are tried beside it", "qualify guest": "is a part of that",
 }
 

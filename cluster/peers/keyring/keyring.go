@@ -61,6 +61,9 @@ type document struct {
 	Keys    []entry              `json:"keys"`
 }
 
+// Level keeps earlier versions out of the cluster: they would write plaintext.
+func (document) Level() int { return 4 }
+
 type entry struct {
 	Public encryption.PublicKey `json:"public"`
 	Added  time.Time            `json:"added"`
@@ -80,7 +83,7 @@ func Open(p Parts) *Keyring {
 }
 
 func (k *Keyring) document() (document, board.Document) {
-	posted := k.p.Node.Document(consensus.EncryptionKind, "keys")
+	posted := k.p.Node.Document("encryption", "keys")
 	d, _ := board.Read[document](posted) // absent until a key is added
 	return d, posted
 }

@@ -145,12 +145,12 @@ func (s *search) pages() ([]thing, error) {
 	}
 	offer(api.CreateGuest, page("New guest", "/create", "create a virtual machine (VM)"), page("Import a guest", "/import", "from another hypervisor"))
 	offer(api.RestoreGuest, page("Restore a guest", "/restore", "from a backup"))
+	things = append(things, page("Encryption", "/encryption", "recovery keys for backups and memory files"))
 	offer(api.IssueToken, page("Add member", "/join", "join a new host or witness"))
 	var failed error
 	for _, l := range []struct{ path, title, about, one string }{
 		{"/users", "Users", "roles and tokens", "user"},
 		{"/receivers", "Receivers", "alarm notifications: alerts by mail, chat, SNMP, syslog", "receiver"},
-		{"/encryption", "Encryption", "recovery keys for backups and memory files", "encryption"},
 		{"/sites", "Sites", "site copies for disaster recovery", "site"},
 	} {
 		var named []struct {
