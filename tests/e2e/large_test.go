@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
@@ -27,9 +29,10 @@ import (
 // large is a cluster with a large guest. Its data is in the half of disk 0 that LEDGER.SCATTER writes to.
 type large struct {
 	*demo.Stage
-	t       *testing.T
-	backups string
-	made    int // backups in that directory
+	t          *testing.T
+	backups    string
+	made       int       // backups in that directory
+	lastBackup time.Time // when it began
 }
 
 const largeGuest = demo.GuestName
@@ -144,15 +147,30 @@ func (l *large) refreshes(host string) (n int) {
 	return n
 }
 
-// backUp makes the next backup on a host. It returns the bytes that the host says it has read from the disks.
-func (l *large) backUp(host string) int64 {
+// backUp makes the next backup on a host.
+func (l *large) backUp(host string) {
 	l.t.Helper()
-	var result struct {
-		Of int64 `json:"of"`
-	}
-	l.must(json.Unmarshal([]byte(l.on(host, "backup", "--to", l.backups, "--host", host, "-o", "json")), &result))
+	l.lastBackup = time.Now()
+	l.on(host, "backup", "--to", l.backups, "--host", host)
 	l.made++
-	return result.Of
+}
+
+// readByBackup returns the bytes that the last backup has read from the disks, according to its event.
+func (l *large) readByBackup(host string) (read int64) {
+	l.await("the backup's event", func() bool {
+		log, err := os.ReadFile(filepath.Join(l.Node(host).Config.StateDir, "events.jsonl"))
+		l.must(err)
+		for line := range bytes.Lines(log) {
+			var e audit.Event
+			if json.Unmarshal(line, &e) == nil && e.Kind == audit.GuestBackup && e.Time.After(l.lastBackup) {
+				n, _ := e.Detail["read_bytes"].(float64)
+				read = int64(n)
+				return true
+			}
+		}
+		return false
+	})
+	return read
 }
 
 // thenRefreshed runs a backup or an export, and waits for the work that follows it on both hosts.
@@ -191,14 +209,14 @@ func TestLargeDisks(t *testing.T) {
 	l := newLarge(t, demo.Options{Silence: time.Second}, data, sparseDisks...)
 	l.guest("hosts", "a,b")
 	l.protected()
-	l.thenRefreshed(func() {
-		if read := l.backUp("b"); read < data || read > 2*data {
-			t.Errorf("the full backup has read %d bytes", read)
-		}
-	})
+	l.thenRefreshed(func() { l.backUp("b") })
+	if read := l.readByBackup("b"); read < data || read > 2*data {
+		t.Errorf("the full backup has read %d bytes", read)
+	}
 	incremental := func(after, host string, limit int64) {
 		t.Helper()
-		if read := l.backUp(host); read == 0 || read > limit {
+		l.backUp(host)
+		if read := l.readByBackup(host); read == 0 || read > limit {
 			t.Errorf("after %s, %s has read %d bytes; want at most %d", after, host, read, limit)
 		}
 		l.checkBackup(host)
@@ -222,7 +240,7 @@ func TestLargeDisks(t *testing.T) {
 	l.guest("start")
 	g := l.protected()
 	l.scatter(changed)
-	incremental("a restart", g.Replica, tight+2*cbt.BlockBytes+changed*cbt.BlockBytes)
+	incremental("a restart", g.Replica, 2*tight)
 }
 
 func (l *large) failOver(primary string) {

@@ -166,13 +166,13 @@ func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
 	l.protected()
 	l.thenRefreshed(func() { t.Logf("RESULT full backup: %v", timed(func() { l.backUp("b") })) })
 	change := func() { l.scatter(changedBlocks); l.awaitIdle() }
-	var read, counted int64
+	var counted int64
 	backup = l.measure("incremental backup", benchRounds, change, func() {
 		before := l.readBy("b")
-		read = max(read, l.backUp("b"))
+		l.backUp("b")
 		counted = max(counted, l.readBy("b")-before)
 	})
-	t.Logf("RESULT read: %.1f MiB of the disk; %.1f MiB by the kernel's count, with checksums, scrub and checkpoints", float64(read)/(1<<20), float64(counted)/(1<<20))
+	t.Logf("RESULT read: %.1f MiB of the disk; %.1f MiB by the kernel's count, with checksums, scrub and checkpoints", float64(l.readByBackup("b"))/(1<<20), float64(counted)/(1<<20))
 	if counted > 2*changedBlocks*cbt.BlockBytes {
 		t.Error("that is more than twice what has changed")
 	}

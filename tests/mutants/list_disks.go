@@ -109,6 +109,20 @@ func disks() []Mutant {
 			Package: "./replica/store", Run: "^TestABaseIsOfDurableDisks$",
 		},
 		{
+			Name:    "changed block tracking ignores what was written just before a crash",
+			File:    "internal/base/cbt/tracker.go",
+			There:   `t.markStale(Blocks(offset, n))`,
+			Wrong:   `if !mistaken { t.markStale(Blocks(offset, n)) }`,
+			Package: "./tests/crash", Run: "^TestTrackingSurvivesEveryPowerLoss$",
+		},
+		{
+			Name:    "the checksum of a block's old content is cached during a backup",
+			File:    "internal/base/cbt/tracker.go",
+			There:   `if p.written.Has(block) ||`,
+			Wrong:   `if !mistaken && p.written.Has(block) ||`,
+			Package: "./replica/store", Run: "^TestBackupOfAGuestThatOverwritesEverything$",
+		},
+		{
 			Name:    "a record of changes begins by the twin's word while this host's own guest writes",
 			File:    "replica/store/record.go",
 			There:   `if s.Base() == id || s.own.Load() || !s.record.Begin(id) {`,
