@@ -122,7 +122,9 @@ var seen = map[string]string{
 		console.Snapshots: Silent
 		snapshotplan.Plan: When Zone
 		console.RestorePoints: Warnings
-		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID
+		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID MissingKey
+		hostinfo.Encryption: Unreachable Warnings
+		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
 		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State

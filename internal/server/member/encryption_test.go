@@ -77,6 +77,10 @@ func TestEncryptedBackups(t *testing.T) {
 		t.Errorf("plaintext or keys in %v", leaks)
 	}
 
+	if filesWith(`"key_id":"`+strings.Fields(first.Key)[4], a.cfg.EventLog()) == nil {
+		t.Error("the event log does not name the key")
+	}
+
 	// A new cluster needs the backup's key and nothing else.
 	fresh, restore := newLoneSite(t, "n"), console.RestoreRequest{Directory: p.dir}
 	fresh.encrypts(first) // an older backup is readable, and must not be substituted
