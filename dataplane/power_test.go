@@ -164,18 +164,6 @@ func TestPanicKeeps(t *testing.T) {
 	if last := core.Progs[len(core.Progs)-1]; last.Filesz != guestBytes {
 		t.Errorf("a dump of %d bytes", last.Filesz)
 	}
-	keys, _ := encryption.Parse(encryption.NewKey())
-	r.order(b, link.Order{Kind: link.OrderDump, Path: path + ".age", EncryptTo: keys.Public()[0]})
-	r.until("dumped with encryption", func(pact.Assignment) bool { return b.status.Dump.Done && b.status.Dump.Path == path+".age" })
-	want, _ := os.ReadFile(path)
-	encrypted, _ := os.ReadFile(path + ".age")
-	plaintext, _, err := keys.Open(bytes.NewReader(encrypted), int64(len(encrypted)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := io.ReadAll(plaintext); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("the encrypted dump differs: %v", err)
-	}
 	r.order(b, link.Order{Kind: link.OrderReset})
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after its reset")
@@ -233,5 +221,30 @@ func TestCrashDumpAndCleanStop(t *testing.T) {
 		if m, err := mark.Read(host.p.cfg.Disks[0]); err != nil || m.State != mark.Current || m.Term != stop.Term {
 			t.Errorf("%v after the stop in term %d: %+v, %v", host.p.cfg.Party, stop.Term, m, err)
 		}
+	}
+}
+
+func TestEncryptedDump(t *testing.T) {
+	r, a, _, _ := ledgerPair(t, func(s *pact.Spec) { s.OnPanic = pact.PanicKeep })
+	a.meets(platform.Panicked)
+	r.until("kept", func(pact.Assignment) bool { return a.status.Kept == "panic" })
+	dump := func(key encryption.PublicKey) []byte {
+		path := filepath.Join(t.TempDir(), "core")
+		r.order(a, link.Order{Kind: link.OrderDump, Path: path, EncryptTo: key})
+		r.until("dumped", func(pact.Assignment) bool { d := a.status.Dump; return d != nil && d.Done && d.Path == path })
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	keys, _ := encryption.Parse(encryption.NewKey())
+	want, encrypted := dump(""), dump(keys.Public()[0])
+	plaintext, _, err := keys.Open(bytes.NewReader(encrypted), int64(len(encrypted)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(plaintext); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the encrypted dump differs: %v", err)
 	}
 }

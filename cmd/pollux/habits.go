@@ -85,7 +85,7 @@ var similarCommands = map[string]string{
 	"guest stop":            "virsh shutdown, govc vm.power -off, systemctl poweroff",
 	"guest suspend":         "virsh save, virsh managedsave",
 	"host list":             "pvecm nodes",
-	"status":                "pvecm status, pcs cluster status",
+	"status":                "pvecm status, pcs cluster status, crm cluster status",
 	"host show":             "virsh nodeinfo, govc host.info",
 	"load":                  "virsh domstats, virt-top, esxtop",
 	"member remove":         "pvecm delnode, govc host.remove",
