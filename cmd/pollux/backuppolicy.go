@@ -86,7 +86,7 @@ func (p *program) backupPolicyRemoveCommand() *cobra.Command {
 
 func (p *program) backupPlanAdoptCommand() *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
-		Use: "adopt NAME", Short: "Allow a guest's plan to delete held backups", Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
+		Use: "adopt NAME", Short: "Release a guest's held backups to its current plan", Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
 		Long: `When a guest changes backup policy, its earlier backups are held. This command lets the current plan delete those in its
 directory that it does not keep, after the next backup. --dry-run lists them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
