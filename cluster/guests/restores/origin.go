@@ -327,9 +327,14 @@ func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir) // what is open stays until it is closed
-	if _, err := d.backUp(ctx, j, a.Guest, dir, nil, nil); err != nil {
-		return nil, err
+	var o *opened
+	if _, err = d.backUp(ctx, j, a.Guest, dir, nil, nil); err == nil {
+		o, err = openOwn(dir, a.Guest)
 	}
-	return openOwn(dir, a.Guest)
+	if err != nil {
+		return nil, errors.Join(err, snapshots.Discard(dir))
+	}
+	files := o.close
+	o.close = func() { files(); _ = snapshots.Discard(dir) } // the next daemon removes what is left
+	return o, nil
 }

@@ -51,7 +51,7 @@ const (
 	noteFile = "snapshot.json"
 	// partial begins the name of a directory that is being written or removed. No guest's name has a dot.
 	partial = ".partial"
-	// removeWait is how long Delete waits for the space. Freeing a fragmented file can take minutes.
+	// removeWait is how long Discard waits for the space. Freeing a fragmented file can take minutes.
 	removeWait = 3 * time.Second
 )
 
@@ -218,8 +218,13 @@ func (s *Shelf) Delete(n hostinfo.Snapshot) error {
 	if err := s.move(n, to); err != nil {
 		return err
 	}
+	return Discard(to)
+}
+
+// Discard removes a directory that is not on the shelf. Its space may be freed later.
+func Discard(dir string) error {
 	removed := make(chan error, 1)
-	go func() { removed <- remove(to) }()
+	go func() { removed <- remove(dir) }()
 	select {
 	case err := <-removed:
 		return err
