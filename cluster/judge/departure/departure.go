@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -17,6 +19,11 @@ import (
 func Losses(host string, catalog []restorepoint.Point, reported []hostinfo.Snapshot, isMember func(string) bool) (lines []string) {
 	groups := map[string][]restorepoint.Point{}
 	add := func(p restorepoint.Point) {
+		if p.Reflink && strings.HasPrefix(p.Name, snapshotplan.NamePrefix) { // there may be hundreds
+			key := fmt.Sprintf("guest %s: scheduled snapshots", p.Guest)
+			groups[key] = append(slices.DeleteFunc(groups[key], func(q restorepoint.Point) bool { return q.Name == p.Name }), p)
+			return
+		}
 		if p.Name != "" {
 			groups[fmt.Sprintf("guest %s: %s %s", p.Guest, p.Kind, p.Name)] = []restorepoint.Point{p}
 			return
@@ -29,7 +36,7 @@ func Losses(host string, catalog []restorepoint.Point, reported []hostinfo.Snaps
 		if s.Undo {
 			kind = restorepoint.Undo
 		}
-		add(restorepoint.Point{Kind: kind, Guest: s.Guest, Name: s.Name, Capture: restorepoint.Capture{Time: s.Time}})
+		add(restorepoint.Point{Kind: kind, Guest: s.Guest, Name: s.Name, Reflink: s.Reflink, Capture: restorepoint.Capture{Time: s.Time}})
 	}
 	for _, p := range catalog {
 		here := p.WithStatus(func(h string) bool { return h == host }).Status == restorepoint.Good

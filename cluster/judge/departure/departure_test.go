@@ -1,7 +1,9 @@
 package departure
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,5 +27,16 @@ func TestLosses(t *testing.T) {
 	}
 	if got := Losses("b", catalog, reported, func(h string) bool { return h != "revoked" }); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestScheduledSnapshotsTakeOneLine(t *testing.T) {
+	var points []restorepoint.Point
+	for i := range 288 {
+		points = append(points, restorepoint.Point{Guest: "g", Name: fmt.Sprint("planned-", i), Reflink: true, Hosts: []string{"a"}})
+	}
+	lines := Losses("a", points, []hostinfo.Snapshot{{Guest: "g", Name: "planned-287", Reflink: true}}, func(string) bool { return true })
+	if len(lines) != 1 || !strings.Contains(lines[0], "288 restore points") {
+		t.Error(lines)
 	}
 }

@@ -92,8 +92,11 @@ func (p Plan) TakesMemory(a *pact.Assignment) bool {
 	return p.Memory && (a.Mode == pact.Protected || len(a.Spec.Hosts) == 1)
 }
 
+// NamePrefix begins every Name.
+const NamePrefix = "planned-"
+
 // Name is that of a plan's snapshot.
-func Name(at time.Time) string { return at.UTC().Format("planned-20060102-150405") }
+func Name(at time.Time) string { return NamePrefix + at.UTC().Format("20060102-150405") }
 
 // Sources are the hosts that may make a guest's next one. Only one does: a second would be filled when the first is full.
 func Sources(a *pact.Assignment) []string {
