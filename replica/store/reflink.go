@@ -27,12 +27,11 @@ type Cloner interface {
 type reflinkBackup struct {
 	*backup
 	promotion *time.Time   // Store.promoting at the start
-	own       bool         // likewise Store.own
 	written   []cbt.Bitmap // by disk number, since takeWritten; guarded by the gate
 }
 
 func (b *backup) reflink(disks []*Disk, to []Target) error {
-	r := &reflinkBackup{backup: b, promotion: b.s.promoting.Load(), own: b.s.own.Load(), written: make([]cbt.Bitmap, len(disks))}
+	r := &reflinkBackup{backup: b, promotion: b.s.promoting.Load(), written: make([]cbt.Bitmap, len(disks))}
 	defer func() {
 		b.abort(nil)
 		for _, d := range b.disks {
@@ -89,7 +88,7 @@ func (r *reflinkBackup) clone(p *pointInTime, first, end int64) error {
 		if r.s.Lag() > cloneLag { // the journal must not fill up
 			throttle.Sleep(r.ctx, cloneLag/5)
 		}
-		if r.s.promoting.Load() != r.promotion || r.s.own.Load() && !r.own {
+		if since := r.s.promoting.Load(); since != nil && since != r.promotion {
 			return errFailover
 		}
 		next, err := r.Cloner.Clone(p.disk.number, at, to)

@@ -31,7 +31,7 @@ type reflinkRig struct {
 
 func newReflinkRig(tb testing.TB, dir string, size int64) *reflinkRig {
 	cfg := config(dir)
-	cfg.Disks[0].Size, cfg.JournalBytes = size, 16<<20
+	cfg.Disks[0].Size, cfg.JournalBytes = size, 256<<20
 	s, err := Open(tb.Context(), cfg)
 	r := &reflinkRig{tb: tb, s: s, piece: func() {}}
 	r.must(err)
@@ -122,8 +122,10 @@ func TestReflinkSnapshot(t *testing.T) {
 				t.Errorf("%s, with memory %t: the snapshot is not the disk at its point in time", kind, o.Frozen != nil)
 			}
 		}
+		r.piece = func() { r.must(takeOver(r.s, 6, r.epoch)) } // a switchover
+		r.must(r.snapshot(BackupOptions{}))
 		pieces := 0
-		r.piece = func() { pieces++; r.s.Hurry(); r.must(takeOver(r.s, 6, r.epoch)) }
+		r.piece = func() { pieces++; r.s.Hurry() }
 		if err := r.snapshot(BackupOptions{}); !errors.Is(err, errFailover) || pieces != 1 {
 			t.Errorf("%s: a failover ends the snapshot after %d pieces with %v", kind, pieces, err)
 		}

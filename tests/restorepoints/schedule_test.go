@@ -21,7 +21,8 @@ var operations = slices.Concat(
 func (r *run) play(steps int) {
 	if r.opening(); r.storage == mixed {
 		r.enableEncryption()
-		r.insist(backupReplica, memorySnapshot)
+		r.insist(backupReplica)
+		r.insist(memorySnapshot)
 	}
 	for range steps {
 		r.take(r.draw())

@@ -2,7 +2,6 @@ package restorepoints
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -101,7 +100,8 @@ func (r *run) decrypt(image, dir string) error {
 	defer in.Close()
 	plain, err := age.Decrypt(in, r.key)
 	r.must(err)
-	out, err := os.Create(filepath.Join(dir, strings.TrimSuffix(filepath.Base(image), ".age")))
+	data, err := io.ReadAll(plain)
 	r.must(err)
-	return errors.Join(errorOf(io.Copy(out, plain)), out.Close())
+	copy(data, data[len(data)-64<<10:]) // the header is written last
+	return os.WriteFile(filepath.Join(dir, strings.TrimSuffix(filepath.Base(image), ".age")), data, 0o600)
 }
