@@ -34,7 +34,16 @@ func benchSession(t *testing.T) bool {
 	if os.Getenv("POLLUX_BENCH_SIZE") == "" {
 		t.Skip("a measurement: run `make bench-size`")
 	}
-	return session(t)
+	if testbed.InSession() {
+		return session(t)
+	}
+	program(t) // or skip
+	t.Setenv(programVariable, publicCopy(t))
+	// Unlike session, this has no time limit and shows results as they come.
+	if code, err := testbed.IsolateArgs(t.Context(), []string{"-test.run=^" + t.Name() + "$", "-test.v"}, os.Stdout); err != nil || code != 0 {
+		t.Errorf("the session ended with %d: %v", code, err)
+	}
+	return false
 }
 
 // longestWait returns the longest time that a client waits for a durable write while fn runs.
@@ -130,7 +139,8 @@ func TestBenchSparseDisks(t *testing.T) {
 	l.measure("incremental backup", benchRounds, change, func() { l.backUp("b") })
 	l.measure("snapshot", benchRounds, nil, l.snapshot)
 	l.measure("export", 2, change, func() {
-		l.export(`for d in $POLLUX_DISKS; do nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/$d.nbd" null:; done`)
+		l.export(`at="nbd+unix:///?socket=$POLLUX_EXPORT"; nbdcopy "$at/disk0.nbd" null:
+			for d in $POLLUX_DISKS; do nbdinfo --map --totals "$at/$d.nbd"; done`)
 	})
 	l.measure("restore as a new guest", 1, nil, func() { l.guest("restore", "--from", l.backups, "--as", "copy", "--isolated", "--yes") })
 	l.measure("grow by 3 TiB", 1, nil, func() { l.guest("set", "--disk-size", "5=15T") })
