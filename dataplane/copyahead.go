@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica/ahead"
-	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
 
 const (

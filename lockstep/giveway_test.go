@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/vmm/courtesy"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 )
 
 // crowded is a host on which the guest waits whenever somebody else works.

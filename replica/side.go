@@ -12,11 +12,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/replica/run"
 	"github.com/pollux-ha/pollux/replica/store"
-	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
 
 // Disks is what a Side needs of replica/store.

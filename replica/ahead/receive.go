@@ -5,8 +5,8 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/replica/store"
-	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
 
 // Receive is the third host's side, from its Welcome on. It returns why the connection is of no more use; hangUp closes that.

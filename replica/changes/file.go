@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -111,11 +112,11 @@ func sectorOf(words []uint64, n int) []uint64 {
 	return words[n*sectorWords : min((n+1)*sectorWords, len(words))]
 }
 
-// writeArea makes a bitmap durable. blank says that the area holds an empty one of this generation.
-func (r *Record) writeArea(area int, generation uint64, words []uint64, blank bool) error {
+// writeArea makes a bitmap durable. old is what the area holds of this generation; nil: nothing.
+func (r *Record) writeArea(area int, generation uint64, words, old []uint64) error {
 	var sectors []int
 	for n := 0; n*sectorWords < len(words); n++ {
-		if !blank || count(sectorOf(words, n)) > 0 {
+		if old == nil || !slices.Equal(sectorOf(words, n), sectorOf(old, n)) {
 			sectors = append(sectors, n)
 		}
 	}
@@ -128,7 +129,7 @@ func (r *Record) writeSectors(area int, generation uint64, words []uint64, secto
 		return nil
 	}
 	le := binary.LittleEndian
-	b := make([]byte, 0, len(sectors)*sector) // of neighbours
+	b := make([]byte, 0, min(len(sectors), 256)*sector) // of neighbours
 	for k, n := range sectors {
 		b = append(b, make([]byte, sector)...)
 		s := b[len(b)-sector:]
@@ -138,7 +139,7 @@ func (r *Record) writeSectors(area int, generation uint64, words []uint64, secto
 			le.PutUint64(s[areaHeader+8*i:], w)
 		}
 		seal(s)
-		if k+1 < len(sectors) && sectors[k+1] == n+1 {
+		if k+1 < len(sectors) && sectors[k+1] == n+1 && len(b) < cap(b) {
 			continue
 		}
 		if _, err := r.f.WriteAt(b, r.areaAt(area)+int64((n+1)*sector-len(b))); err != nil {

@@ -13,7 +13,38 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	}
 	r.spare.Lock()
 	defer r.spare.Unlock()
-	r.blank = false
+	r.blank = nil
+	written, err := r.resize(sizes, identity)
+	if written == nil {
+		return err
+	}
+	err = r.writeArea(r.area, r.generation+1, written, nil) // large, so writes go on meanwhile
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.moving = false; err == nil {
+		err = r.writeArea(r.area, r.generation+1, r.marked, written)
+	}
+	if err == nil {
+		r.generation++
+		err = r.writeHeader(r.base, r.area, r.generation)
+	}
+	if err != nil {
+		r.unclear = true // until void has told the file
+		defer r.heat()
+		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
+	}
+	return nil
+}
+
+// resize changes the layout in memory. If there is a base, it returns a copy of the bitmap, and the record is moving.
+func (r *Record) resize(sizes []int64, identity [16]byte) ([]uint64, error) {
+	// Everything is allocated before writes have to wait.
+	next := Record{cfg: Config{Sizes: sizes, RegionBytes: r.cfg.RegionBytes}}
+	words := next.lay()
+	buffers, hot := make([]uint64, 3*words), make([]atomic.Uint64, words)
+	clear(buffers) // faults the pages in
+	clear(hot)
+	buffer := func(i int) []uint64 { return buffers[i*words:][:words:words] }
 	r.laying.Lock()
 	defer r.laying.Unlock()
 	r.mu.Lock()
@@ -21,21 +52,21 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	base, why := r.base, r.why
 	// The bitmaps move within the file. Until they are whole again, a loss of power must leave no base.
 	if r.unclear || !base.IsZero() {
-		marked := slices.Clone(r.marked)
-		if err := r.void(why); err != nil {
-			return err
+		marked := r.marked
+		r.marked = nil // void would clear it
+		err := r.void(why)
+		if r.marked = marked; err != nil {
+			return nil, err
 		}
-		r.marked = marked
 	}
 	old, first := r.cfg.Sizes, r.first
 	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
-	words := r.lay()
+	r.first = next.first
 	r.wishes = nil // whose callers have found their regions named already
-	larger := func(bits []uint64) []uint64 {
+	larger := func(bits, more []uint64) []uint64 {
 		if bits == nil {
 			return nil
 		}
-		more := make([]uint64, words)
 		for i, size := range sizes {
 			was := int64(0)
 			if i < len(old) {
@@ -48,20 +79,11 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 		}
 		return more
 	}
-	r.marked, r.fresh, r.hot = larger(r.marked), larger(r.fresh), make([]atomic.Uint64, words)
+	r.marked, r.fresh, r.hot = larger(r.marked, buffer(0)), larger(r.fresh, buffer(1)), hot
 	defer r.heat()
 	if base.IsZero() {
-		return nil
+		return nil, nil
 	}
-	err := r.writeArea(r.area, r.generation+1, r.marked, false)
-	if err == nil {
-		r.generation++
-		err = r.writeHeader(base, r.area, r.generation)
-	}
-	if err != nil {
-		r.unclear = true // until void has told the file
-		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
-	}
-	r.base, r.why = base, ""
-	return nil
+	r.base, r.why, r.moving = base, "", true
+	return append(buffer(2)[:0], r.marked...), nil
 }

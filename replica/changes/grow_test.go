@@ -93,3 +93,22 @@ func TestGrowIsInterrupted(t *testing.T) {
 		t.Errorf("the record has its base after %d of 12 interruptions: nothing is tried", whole)
 	}
 }
+
+// A write does not wait while Grow rewrites the bitmap, and is in the file afterwards.
+func TestMarkWhileGrowing(t *testing.T) {
+	b := newBed(t, 8*RegionBytes, 8*RegionBytes)
+	b.begin(baseA)
+	b.f.fail = func() error {
+		if b.moving {
+			b.mark(1, 3*RegionBytes, 1)
+		}
+		return nil
+	}
+	b.cfg.Sizes = []int64{1 << 40, 8 * RegionBytes}
+	if err := b.Grow(b.cfg.Sizes, b.cfg.Identity); err != nil {
+		t.Fatal(err)
+	}
+	b.f.lose(rand.New(rand.NewPCG(1, 1)))
+	b.open()
+	b.want(baseA, 1, 3)
+}

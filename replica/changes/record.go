@@ -79,9 +79,10 @@ type Record struct {
 	safe       []uint64
 	area       int
 	generation uint64
+	moving     bool // Grow has made the file void, and writes what is marked meanwhile
 
 	spare sync.Mutex // guards the area that is not in use; taken before the other locks
-	blank bool       // Prepare has written it
+	blank []uint64   // what Prepare has written there; nil: nothing
 }
 
 // run is a range of bits, from the first to the last, of a disk that ends with bit end.
@@ -240,7 +241,7 @@ func (r *Record) addDurably(runs []run) error {
 		}
 		set(r.marked, w)
 	}
-	maps.DeleteFunc(before, func(n int, words []uint64) bool { return slices.Equal(words, sectorOf(r.marked, n)) })
+	maps.DeleteFunc(before, func(n int, words []uint64) bool { return r.moving || slices.Equal(words, sectorOf(r.marked, n)) })
 	err := r.writeSectors(r.area, r.generation, r.marked, slices.Sorted(maps.Keys(before)))
 	if err != nil {
 		for n, words := range before {
@@ -335,8 +336,11 @@ func (r *Record) Prepare() {
 	r.mu.Lock()
 	words, unclear := len(r.marked), r.unclear
 	r.mu.Unlock()
-	if !r.blank && !unclear && words > sectorWords {
-		r.blank = r.writeArea(1-r.area, r.generation+1, make([]uint64, words), false) == nil
+	if r.blank != nil || unclear || words <= sectorWords {
+		return
+	}
+	if blank := make([]uint64, words); r.writeArea(1-r.area, r.generation+1, blank, nil) == nil {
+		r.blank = blank
 	}
 }
 
@@ -354,7 +358,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 		return nil // given up
 	}
 	fresh, blank := r.fresh, r.blank
-	r.next, r.fresh, r.blank = checkpoint.BaseID{}, nil, false
+	r.next, r.fresh, r.blank = checkpoint.BaseID{}, nil, nil
 	defer r.heat()
 	if r.unclear {
 		if err := r.void(r.why); err != nil {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
-	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
 
 const (

@@ -58,6 +58,8 @@ func (a *Ahead) Write(write checkpoint.DiskWrite) error {
 			return fmt.Errorf("%w: %w", ErrNoRoom, err)
 		case err == nil && w.applied >= 8*syncBytes:
 			return w.syncDisks()
+		case err == nil:
+			return w.writeBack(writes)
 		}
 		return err
 	})

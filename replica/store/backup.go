@@ -13,9 +13,9 @@ import (
 
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
-	"github.com/pollux-ha/pollux/vmm/courtesy"
 )
 
 // gateAttempts is how often a backup tries to find an instant without a write in progress.

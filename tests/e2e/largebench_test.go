@@ -25,15 +25,19 @@ import (
 
 const (
 	changedBlocks = 50 << 20 / cbt.BlockBytes
-	benchRounds   = 5
+	benchRounds   = 3
 	// shortestWindow is for how long client waits are recorded at least, with and without an operation.
 	shortestWindow = 2 * time.Second
 )
 
-func benchSession(t *testing.T) bool {
+func needBench(t *testing.T) {
 	if os.Getenv("POLLUX_BENCH_SIZE") == "" {
 		t.Skip("a measurement: run `make bench-size`")
 	}
+}
+
+func benchSession(t *testing.T) bool {
+	needBench(t)
 	if testbed.InSession() {
 		return session(t)
 	}
@@ -90,11 +94,13 @@ func (l *large) measure(name string, rounds int, prepare, operation func()) time
 		l.awaitIdle()
 		without = append(without, l.longestWait(func() { time.Sleep(max(shortestWindow, took[i])) }))
 	}
-	ratio, report := float64(slices.Max(during))/float64(slices.Max(without)), l.t.Logf
+	l.t.Log("longest wait in each round:", during, "without:", without)
+	// Medians, because a shared disk stalls now and then, with or without an operation.
+	ratio, report := float64(median(during))/float64(median(without)), l.t.Logf
 	if ratio > 2 {
 		report = l.t.Errorf
 	}
-	report("RESULT %-28s %7.2f s; longest wait %6.1f ms, without %6.1f ms: %.1fx", name, median(took).Seconds(), slices.Max(during).Seconds()*1e3, slices.Max(without).Seconds()*1e3, ratio)
+	report("RESULT %-24s %6.2f s; longest wait %6.1f ms, without %6.1f ms: %.1fx", name, median(took).Seconds(), median(during).Seconds()*1e3, median(without).Seconds()*1e3, ratio)
 	return median(took)
 }
 
@@ -135,16 +141,21 @@ func TestBenchSparseDisks(t *testing.T) {
 	l.must(l.AddHost(t.Context(), "c"))
 	change := func() { l.scatter(changedBlocks) }
 	l.measure("first copy", 1, nil, func() { l.guest("hosts", "a,b"); l.protected() })
-	l.measure("full backup", 1, nil, func() { l.backUp("b") })
+	l.measure("control: set a note", benchRounds, nil, func() { l.guest("note", time.Now().String()) })
+	l.measure("full backup", benchRounds, func() { l.backups = t.TempDir() }, func() { l.backUp("b") })
 	l.measure("incremental backup", benchRounds, change, func() { l.backUp("b") })
 	l.measure("snapshot", benchRounds, nil, l.snapshot)
-	l.measure("export", 2, change, func() {
+	l.measure("export", benchRounds, change, func() {
 		l.export(`at="nbd+unix:///?socket=$POLLUX_EXPORT"; nbdcopy "$at/disk0.nbd" null:
 			for d in $POLLUX_DISKS; do nbdinfo --map --totals "$at/$d.nbd"; done`)
 	})
-	l.measure("restore as a new guest", 1, nil, func() { l.guest("restore", "--from", l.backups, "--as", "copy", "--isolated", "--yes") })
-	l.measure("grow by 3 TiB", 1, nil, func() { l.guest("set", "--disk-size", "5=15T") })
-	l.measure("resync", 1, func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
+	round := 0
+	l.measure("restore as a new guest", benchRounds, func() { round++ }, func() {
+		l.guest("restore", "--from", l.backups, "--as", fmt.Sprint("copy", round), "--isolated", "--yes")
+	})
+	size := 12
+	l.measure("grow by 1 TiB", benchRounds, func() { size++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("5=%dT", size)) })
+	l.measure("resync", benchRounds, func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
 	l.measure("replica move", 1, nil, func() {
 		l.guest("hosts", "a,c")
 		l.await("the new replica", func() bool { return l.protected().Replica == "c" })
@@ -154,16 +165,31 @@ func TestBenchSparseDisks(t *testing.T) {
 
 // The same scattered changes in 2 GiB and in 20 GiB of data, on XFS.
 func TestBenchData(t *testing.T) {
-	if !benchSession(t) {
-		return
+	needBench(t)
+	const resultsVariable = "POLLUX_BENCH_RESULTS" // each size has a session of its own
+	if !testbed.InSession() {
+		t.Setenv(resultsVariable, t.TempDir())
 	}
 	var backup, snapshot [2]time.Duration
 	for i, gib := range []int64{2, 20} {
-		t.Run(fmt.Sprint(gib, "GiB"), func(t *testing.T) { backup[i], snapshot[i] = benchData(t, gib<<30) })
+		t.Run(fmt.Sprint(gib, "GiB"), func(t *testing.T) {
+			path := filepath.Join(os.Getenv(resultsVariable), fmt.Sprint(gib))
+			var err error
+			if benchSession(t) {
+				b, s := benchData(t, gib<<30)
+				err = os.WriteFile(path, fmt.Appendf(nil, "%d %d", b, s), 0o600)
+			} else {
+				text, _ := os.ReadFile(path)
+				_, err = fmt.Sscan(string(text), &backup[i], &snapshot[i])
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
 	}
 	for name, took := range map[string][2]time.Duration{"incremental backup": backup, "snapshot": snapshot} {
-		if slices.Max(took[:]) >= 2*slices.Min(took[:]) {
-			t.Errorf("RESULT %s: %v differ by a factor of two", name, took)
+		if slices.Max(took[:]) > 2*slices.Min(took[:]) {
+			t.Errorf("RESULT %s: %v differ by more than a factor of two", name, took)
 		}
 	}
 }
@@ -206,15 +232,16 @@ func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
 
 // A failover with little and with 8 GiB of memory in use.
 func TestBenchMemory(t *testing.T) {
-	if !benchSession(t) {
-		return
-	}
+	needBench(t)
 	for _, mib := range []int64{0, 8192} {
 		t.Run(fmt.Sprint(mib, "MiB"), func(t *testing.T) { benchMemory(t, mib) })
 	}
 }
 
 func benchMemory(t *testing.T, mib int64) {
+	if !benchSession(t) {
+		return
+	}
 	l := newLarge(t, demo.Options{Silence: time.Second, Patience: 5 * time.Minute}, 16<<20, append([]string{"--memory", "11G"}, sparseDisks...)...)
 	l.connect()
 	l.fillMemory("a", mib<<20)

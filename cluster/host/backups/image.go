@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
@@ -160,6 +161,8 @@ func (i *image) cluster(t *table, k int64, to []byte) error {
 // verify reads all that the image has, and compares it with its sums. tell hears of each cluster of data.
 func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 	b := make([]byte, ClusterBytes)
+	giveWay, end := courtesy.Begin()
+	defer end()
 	for part := range i.begin {
 		t, err := i.table(part)
 		if err != nil {
@@ -179,6 +182,7 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 				return err
 			}
 			tell(ClusterBytes)
+			giveWay()
 		}
 	}
 	return i.verifyUnused()

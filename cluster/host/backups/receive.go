@@ -9,6 +9,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 )
 
 // Receive writes a backup of which a guest's process tells (link.BackupDisk), until it has nothing more to say. It has ended then, or the backup is whole,
@@ -17,7 +18,9 @@ func Receive(set *Set, conn *os.File) error {
 	defer set.Close()
 	defer conn.Close()
 	r := link.NewBackupReader(conn)
-	for {
+	giveWay, end := courtesy.Begin()
+	defer end()
+	for ; ; giveWay() {
 		h, data, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return nil

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
@@ -60,7 +61,8 @@ type disk struct {
 	bytes  int64  // of the image, once it is whole
 	rawEnd int64  // end of the data written to a raw file
 
-	source *CloneSource // see BeginReflink
+	writeback durable.Writeback
+	source    *CloneSource // see BeginReflink
 }
 
 // Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
@@ -235,9 +237,11 @@ func (s *Set) WriteAt(number int, data []byte, off int64) error {
 		return err
 	}
 	if s.raw {
-		return d.wrap(d.writeRaw(data, off))
+		err = d.writeRaw(data, off)
+	} else {
+		err = d.writer.WriteAt(data, off)
 	}
-	return d.wrap(d.writer.WriteAt(data, off))
+	return d.wrap(cmp.Or(err, d.writeback.Wrote(d.file, len(data))))
 }
 
 // Zero takes a stretch of zeros of a disk.

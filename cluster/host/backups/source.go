@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 )
 
 // Source is a disk that nobody writes to: a Chain, or a Raw file.
@@ -20,7 +22,7 @@ type Source interface {
 }
 
 // walkBytes is how much Walk reads at once.
-const walkBytes = 16 * ClusterBytes
+const walkBytes = 4 * ClusterBytes
 
 // stretches calls f for each stretch of a disk that may have data, in order. They consist of whole clusters, but for the disk's last one.
 func stretches(ctx context.Context, s Source, f func(from, end int64) error) error {
@@ -53,6 +55,8 @@ func DataBytes(ctx context.Context, s Source) (n int64, err error) {
 // Walk passes on each cluster of a disk that has anything but zeros, in order. tell hears how far it has come.
 func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, tell func(at int64)) error {
 	buf := make([]byte, walkBytes)
+	giveWay, done := courtesy.Begin()
+	defer done()
 	err := stretches(ctx, s, func(at, end int64) error {
 		for at < end {
 			if ctx.Err() != nil {
@@ -70,6 +74,7 @@ func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, 
 					}
 				}
 				b, at = b[n:], at+int64(n)
+				giveWay()
 			}
 			tell(at)
 		}

@@ -27,6 +27,7 @@ type writer struct {
 	clusters int64
 	damage   error
 	about    string // for its head
+	buf      [ClusterBytes]byte
 }
 
 func newWriter(f *os.File, size int64, base *Chain) *writer {
@@ -91,7 +92,7 @@ func (w *writer) put() error {
 
 // WriteAt takes data of the disk.
 func (w *writer) WriteAt(data []byte, off int64) error {
-	b := make([]byte, ClusterBytes)
+	b := w.buf[:]
 	for len(data) > 0 {
 		n, within := off/ClusterBytes, off%ClusterBytes
 		k := min(ClusterBytes-within, int64(len(data)))

@@ -123,9 +123,12 @@ func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
-	unsynced := 0
+	unsynced, writeback := 0, durable.Writeback{}
 	err := backups.Walk(ctx, from, func(data []byte, off int64) error {
 		_, err := f.WriteAt(data, off)
+		if err == nil {
+			err = writeback.Wrote(f, len(data))
+		}
 		if unsynced += len(data); err == nil && unsynced >= syncBytes {
 			unsynced, err = 0, f.Sync()
 		}

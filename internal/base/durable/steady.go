@@ -9,10 +9,14 @@ const steadyBytes = 32 << 20
 type Steady struct {
 	File            *os.File
 	Written, synced int64
+	writeback       Writeback
 }
 
 func (s *Steady) Write(p []byte) (int, error) {
 	n, err := s.File.Write(p)
+	if err == nil {
+		err = s.writeback.Wrote(s.File, n)
+	}
 	if s.Written += int64(n); err == nil && s.Written-s.synced >= steadyBytes {
 		s.synced, err = s.Written, s.File.Sync()
 	}

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -26,6 +28,8 @@ const (
 	markMax       = 1 << 30
 	dialEvery     = 10 * time.Millisecond
 	complaintsMax = 500
+	// childNice lets the replicas on this host run first.
+	childNice = 10
 )
 
 // findTools says what has to be installed.
@@ -43,7 +47,11 @@ func runChild(cmd *exec.Cmd) error {
 	runtime.LockOSThread() // the signal comes when the thread ends that has started it
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	return cmd.Run()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, childNice) // it may have exited
+	return cmd.Wait()
 }
 
 // runTool runs one of QEMU's in a directory.
@@ -73,7 +81,7 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (
 	size, unit := fmt.Sprint(d.Size), fmt.Sprint(backups.ClusterBytes)
 	for _, words := range [][]string{
 		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", scratch, size}, // with few tables, whatever the disk's size
-		{"qemu-img", "create", "-f", "qcow2", name, size},
+		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", name, size},
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, scratch, bitmap},
 		{"qemu-io", "-f", "qcow2", "--cache=unsafe", scratch},
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, "--disable", "--merge", bitmap, "-b", scratch, "-F", "qcow2", name, bitmap},

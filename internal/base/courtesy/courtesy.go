@@ -5,6 +5,7 @@
 package courtesy
 
 import (
+	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -94,4 +95,11 @@ func (t *Thread) Waited() time.Duration {
 	}
 	t.switches, t.off = usage.Nivcsw, off
 	return t.waited
+}
+
+// Begin returns the GiveWay of a Worker for the calling goroutine, which keeps its thread until end.
+func Begin() (giveWay, end func()) {
+	runtime.LockOSThread()
+	began := time.Now()
+	return New(&Thread{}, func() time.Duration { return time.Since(began) }).GiveWay, runtime.UnlockOSThread
 }

@@ -1,0 +1,16 @@
+package store
+
+import "github.com/pollux-ha/pollux/checkpoint"
+
+// writeBack paces the bulk writes of a resync or a copy ahead, which would otherwise delay the host's other guests.
+func (w *worker) writeBack(writes []checkpoint.DiskWrite) error {
+	for i := range writes {
+		watched, _ := w.disks[writes[i].Disk].(Watched)
+		if d, ok := watched.file.(*Disk); ok {
+			if err := watched.w.Do(func() error { return d.lost(d.writeback.Wrote(d.File, len(writes[i].Data))) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
