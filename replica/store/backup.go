@@ -150,10 +150,12 @@ func (b *backup) add(disk *Disk, to Target) (err error) {
 }
 
 func (b *backup) newView(disk *Disk, size int64, needed *cbt.Bitmap) *pointInTime {
-	return &pointInTime{
+	p := &pointInTime{
 		s: b.s, disk: disk, size: size, ctx: b.ctx, abort: b.abort, needed: needed, saved: map[int64]int{},
 		scratch: scratch{dir: filepath.Dir(disk.Name()), reserve: b.ReserveBytes}, buf: make([]byte, cbt.BlockBytes),
 	}
+	context.AfterFunc(b.ctx, p.close) // an aborted backup may hang on its target for hours
+	return p
 }
 
 func (b *backup) plan() error {
@@ -241,6 +243,7 @@ func (b *backup) copy() error {
 		if err := d.pass.Copy(b.ctx, d.view, d); err != nil {
 			return fmt.Errorf("back up disk %d: %w", d.view.disk.number, cmp.Or(context.Cause(b.ctx), err))
 		}
+		d.view.close()
 	}
 	b.s.saveTracking(b.s.Base())
 	return nil

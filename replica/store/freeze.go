@@ -44,9 +44,9 @@ func (s *Store) Readers() (all []*io.SectionReader) {
 
 // tellKeeper comes before writes are applied.
 func (w *worker) tellKeeper(writes []checkpoint.DiskWrite) {
-	for i := range writes { // here, unlike in the write itself, later epochs can be journalled meanwhile
+	for i := range writes {
 		if d := w.openDisk(int(writes[i].Disk)); d != nil {
-			d.backup.Load().beforeWrite(writes[i].Offset, writes[i].Len(), w.pause)
+			w.preserve(d.backup.Load(), &writes[i])
 		}
 	}
 	for i := 0; w.keep != nil && i < len(writes); i++ {

@@ -8,12 +8,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 const (
 	// preserveTime limits how long one write waits for its old content to be saved. It is well below DefaultHangLimit.
 	preserveTime = 10 * time.Second
+	// discardStall limits how long a replica's journal waits while discarded blocks are saved. A guest can discard in a
+	// second what takes an hour to copy, in requests that each stay below preserveTime.
+	discardStall = 2 * time.Second
+	// pauseBlocks is how many blocks a replica saves before it journals the epochs that have arrived.
+	pauseBlocks = 64
 	// failoverGrace is how long old content is still saved once a failover waits for the disks.
 	failoverGrace = 50 * time.Millisecond
 	// memorySlots is how many blocks of a disk are saved in memory. They let a backup succeed on a full file system.
@@ -22,6 +28,7 @@ const (
 
 var (
 	errPreserveTime = fmt.Errorf("the guest has discarded more data at once than can be saved in %v: run the backup again", preserveTime)
+	errDiscardStall = errors.New("the guest discards data faster than it can be saved: run the backup again when fstrim has finished")
 	errFailover     = errors.New("the guest is failing over to this host, which takes priority: run the backup again")
 )
 
@@ -42,12 +49,12 @@ type pointInTime struct {
 	buf     []byte
 }
 
-// beforeWrite saves the needed blocks of a range. pause, if not nil, is called now and then. p may be nil.
-func (p *pointInTime) beforeWrite(offset, n int64, pause func() error) {
+// beforeWrite saves the needed blocks of a range. saved, if not nil, is called after each. p may be nil.
+func (p *pointInTime) beforeWrite(offset, n int64, saved func() error) {
 	if p == nil {
 		return
 	}
-	began, count := time.Now(), 0
+	began := time.Now()
 	for block := range p.needed.Within(cbt.Blocks(offset, n)) {
 		copied, err := p.preserve(block)
 		switch {
@@ -58,14 +65,34 @@ func (p *pointInTime) beforeWrite(offset, n int64, pause func() error) {
 			err = errFailover
 		case time.Since(began) > preserveTime:
 			err = errPreserveTime
-		case pause != nil && count%64 == 63:
-			err = pause()
+		case saved != nil:
+			err = saved()
 		}
-		if count++; err != nil {
+		if err != nil {
 			p.abort(err)
 			return
 		}
 	}
+}
+
+// preserve is beforeWrite on a replica. Here, unlike in the write itself, later epochs can be journalled meanwhile.
+func (w *worker) preserve(p *pointInTime, write *checkpoint.DiskWrite) {
+	if p == nil {
+		return
+	}
+	last := time.Now()
+	p.beforeWrite(write.Offset, write.Len(), func() (err error) {
+		if write.Zeros > 0 && (w.hungry.Load() || !w.interleave || len(w.later) > 0) { // pause can't help
+			if w.stalled += time.Since(last); w.stalled > discardStall {
+				return errDiscardStall
+			}
+		}
+		if w.preserved++; w.preserved%pauseBlocks == 0 {
+			err = w.pause()
+		}
+		last = time.Now()
+		return err
+	})
 }
 
 func (p *pointInTime) preserve(block int64) (copied bool, err error) {
@@ -87,6 +114,9 @@ func (p *pointInTime) length(block int64) int64 {
 
 // save sets the content of a block; p.mu is held.
 func (p *pointInTime) save(block int64, data []byte) (err error) {
+	if p.ctx.Err() != nil { // it may be closed
+		return context.Cause(p.ctx)
+	}
 	if p.saved[block], err = p.scratch.put(data); err != nil {
 		err = fmt.Errorf("save the blocks that the guest overwrites during the backup (free up disk space in %s, or use faster backup storage): %w", p.scratch.dir, err)
 		p.abort(err) // before ReadAt sees the slot
@@ -135,11 +165,12 @@ func (p *pointInTime) ReadAt(data []byte, offset int64) (int, error) {
 	return len(data), nil
 }
 
-// close frees the saved blocks. p.ctx has ended.
+// close frees the saved blocks. p.ctx has ended, or all blocks have been read.
 func (p *pointInTime) close() {
 	p.disk.backup.CompareAndSwap(p, nil)
 	p.mu.Lock()
 	file := p.scratch.file
+	p.scratch = scratch{}
 	p.mu.Unlock()
 	if file != nil {
 		file.Close() // may take a while

@@ -121,6 +121,16 @@ func TestIncrementalBackupsReadWhatChanged(t *testing.T) {
 			x.must(err)
 			x.write(9<<40-1, 1)
 		}, 1},
+		"short last block grown during a backup": {func(x *tracked) {
+			x.write(trackedBytes-1, 1)
+			x.reads(1)
+			_, err := x.s.Backup(x.Context(), []Target{&cbttest.Image{}}, BackupOptions{Before: func() error {
+				_, err := x.s.Grow([]uint64{9 << 40})
+				x.write(trackedBytes, 1)
+				return err
+			}})
+			x.must(err)
+		}, 1},
 		"interrupted backup": {func(x *tracked) {
 			x.write(0, 1)
 			if _, err := x.try(BackupOptions{After: func() error { return context.Canceled }}); err == nil {

@@ -223,6 +223,9 @@ func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
 	if !t.active.Load() || !t.succeeded(t.file.readEntries(entries, first)) {
 		return 0
 	}
+	if first+int64(len(sums)) == p.blocks && p.disk.Size() != p.size { // the last block may have become longer
+		sums = sums[:len(sums)-1]
+	}
 	changed := false
 	t.mu.Lock()
 	for i, sum := range sums {
