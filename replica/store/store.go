@@ -313,6 +313,7 @@ func (s *Store) setMarks(change func(*mark.Mark) bool) error {
 // BeginResync makes the disks ready to be overwritten: when it returns, every disk is marked inconsistent and the old
 // journal is void, durably. Until the first epoch that is not Syncing, writes go to the disks without a journal.
 func (s *Store) BeginResync(term pact.Term) error {
+	s.promoting.Store(nil) // it was refused
 	s.taken.Store(true)
 	s.w.setDirect(true)
 	return s.w.do(func() error { return s.overwrite(term) })
