@@ -77,9 +77,10 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 	}
 	table(w, rows)
 	for _, p := range points {
-		if p.Status == restorepoint.Damaged {
+		switch p.Status {
+		case restorepoint.Damaged:
 			fmt.Fprintf(w, "%s: %s\n", p.ID, p.Damage)
-		} else if p.Status == restorepoint.Locked {
+		case restorepoint.Locked:
 			fmt.Fprintf(w, "%s: %v\n", p.ID, encryption.MissingKey(p.MissingKey))
 		}
 	}

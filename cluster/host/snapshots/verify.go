@@ -38,7 +38,7 @@ func (v verification) recent() bool { return time.Since(v.Time).Abs() < restorep
 func VerifyReflink(ctx context.Context, dir *os.Root, guest string, siblings []string, progress func(done, all int64)) error {
 	r, err := OpenReflink(dir, guest)
 	if err != nil {
-		return nil //nolint:nilerr // ScanReflink reports it
+		return nil // ScanReflink reports it
 	}
 	defer r.Close()
 	v := &verifier{Reflink: r, ctx: ctx, progress: progress}
@@ -65,7 +65,7 @@ func (r *Reflink) Check(ctx context.Context, progress func(done, all int64)) (ma
 func CheckReflink(ctx context.Context, path string, progress func(done, all int64)) (all []backups.Checked, err error) {
 	dir, err := os.OpenRoot(path + "/.") // never a FIFO
 	if err != nil {
-		return nil, nil //nolint:nilerr // it may be an image
+		return nil, nil // it may be an image
 	}
 	defer dir.Close()
 	if !IsReflink(dir) {
