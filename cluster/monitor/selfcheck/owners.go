@@ -17,7 +17,7 @@ import (
 // strangersIn says of each of the daemon's directories and programs that others may write to it, and what to do about that.
 func strangersIn(cfg *config.Config) map[string]string {
 	found := map[string]string{}
-	places := []string{cfg.StateDir, cfg.PKIDir(), cfg.GuestsDir(), cfg.RunDir, cfg.ProcessDir()}
+	places := []string{cfg.StateDir, cfg.PKIDir(), cfg.KeysDir(), cfg.GuestsDir(), cfg.RunDir, cfg.ProcessDir()}
 	for _, part := range cfg.Fencing.Parts() {
 		places = append(places, part.Agent, filepath.Dir(part.Agent))
 	}

@@ -49,7 +49,7 @@ func TestWhatGuestsBootFrom(t *testing.T) {
 	_, at := host(t,
 		"images/vmlinuz", "images/deep/initrd", "images/out -> /secret/key", "images/up -> ../secret/key", "images/within -> /images/vmlinuz", "images/chain -> /images/out",
 		"secret/key", "private/notes", "other -> /images", "images-too/vmlinuz",
-		"state/pki/ca.key", "state/events.jsonl", "state/raft/raft.db", "state/raft.reverted-1/raft.db", "state/guests/db/disk0.raw", "state/guests/db/vmlinuz", "state/guests/web/disk0.raw",
+		"state/pki/ca.key", "state/keys/1.key", "state/events.jsonl", "state/raft/raft.db", "state/raft.reverted-1/raft.db", "state/guests/db/disk0.raw", "state/guests/db/vmlinuz", "state/guests/web/disk0.raw",
 		"state/guests/db/planted -> /state/pki/ca.key", "state/deleted/old-7/disk0.raw", "state/kernels/vmlinuz", "run/certificates/host.key", "fence.secrets")
 	if err := errors.Join(os.Chmod(at("secret/key"), 0o600), os.Chmod(at("private"), 0o700), os.Chmod(at("state"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -80,6 +80,7 @@ func TestWhatGuestsBootFrom(t *testing.T) {
 		"state/guests/web/disk0.raw":       0,
 		"state/guests/db/../../pki/ca.key": 0,
 		"state/pki/ca.key":                 0,
+		"state/keys/1.key":                 0,
 		"state/events.jsonl":               0,
 		"state/raft/raft.db":               0,
 		"state/raft.reverted-1/raft.db":    0,
