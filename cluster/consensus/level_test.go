@@ -231,6 +231,26 @@ func TestSnapshotOfALaterLevel(t *testing.T) {
 	}
 }
 
+type leveledDocument int
+
+func (d leveledDocument) Level() int { return int(d) }
+
+func TestADocumentsLevelBlocksDowngrades(t *testing.T) {
+	n := founder(t, newNetwork(), "a").node
+	for _, c := range []struct {
+		level           leveledDocument
+		posted, blocked bool
+	}{{0, true, false}, {Level + 1, false, false}, {Level, true, true}} {
+		err := n.Post(t.Context(), n.Document("note", "n"), c.level, "")
+		n.fsm.mu.RLock()
+		floor := n.fsm.roster.Floor
+		n.fsm.mu.RUnlock()
+		if (err == nil) != c.posted || (floor == Level) != c.blocked {
+			t.Errorf("level %d: floor %d, %v", c.level, floor, err)
+		}
+	}
+}
+
 // A cluster that has only just begun has no members yet, and its voters refuse what needs a level. Who orders something then waits for the first.
 func TestTheFirstOrdersWaitForAMember(t *testing.T) {
 	n := &Node{fsm: newFSM()}
