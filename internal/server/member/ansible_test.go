@@ -99,7 +99,9 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 		return g.State == "stopped" && s.MemoryBytes == 2<<20 && s.CPUs == 2 && s.Cmdline == "db_password=hunter2" && s.Disks[0].Serial == "first" && s.Disks[1].SizeBytes == 4096 &&
 			s.Nets[0].MAC == "52:54:00:ab:cd:ef" && len(s.Nets) == 2 && s.CDROM.Drive && s.StopMS == 90_000 && g.Objective.UnprotectedMaxSeconds == 1800 && len(g.Tags) == 2
 	})
-	is("g", func(g *console.Guest) bool { return protectedBy("a", "b")(g) && g.Backups.Plan.Keep == 3 })
+	is("g", func(g *console.Guest) bool {
+		return protectedBy("a", "b")(g) && g.Backups.Plan.Keep == 3 && g.Backups.Plan.KeepYearly == 10
+	})
 
 	if diff := thrice("changes.yml", 4); !strings.Contains(diff, `-    "memory": "1M",`) || !strings.Contains(diff, `+    "memory": "2M",`) {
 		t.Errorf("check mode does not show the memory:\n%s", diff)

@@ -33,7 +33,7 @@ func lookBackupPolicies(v *visit) (*view, error) {
 const policyNotice = "Backs up the selected guests, including those created or tagged later. When a guest changes policy, its earlier backups are kept."
 
 var ofBackupPolicies = about[backupPolicy]{
-	word: "policy", page: "/backup-policies/", after: "/backup-policies",
+	word: "policy", page: "/backup-policies/", after: "/backup-policies", listed: true,
 	name: func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
 	told: func(notice string, _ backupPolicy) string { return notice },
 	find: func(v *visit) (backupPolicy, error) {

@@ -26,8 +26,9 @@ func TestBackupPolicyPages(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now())
 	site.Set("/status", invented.M{"without_backup_plan": []string{"ris", "lab"}})
 	for path, want := range map[string]string{
-		"/": "ris, lab", "/backup-policies": "14 recent, 12 monthly, 10 yearly", "/backup-policies/gold": `href="/guests/ris/backups"`,
+		"/": "ris, lab", "/backup-policies": "14 recent, 12 monthly, 10 yearly", "/backup-policies?": `href="/guests/ris/backups"`,
 		"/backup-policies/gold/do/edit": `name="keep_yearly" value="10"`, "/backup-policies/new/do/create": `name="policy"`,
+		"/backup-policies/gold/do/edit?": `href="/backup-policies">Cancel`,
 	} {
 		if _, page := get(t, New(site, nil), path); !strings.Contains(page, want) {
 			t.Errorf("%s lacks %s", path, want)

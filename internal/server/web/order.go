@@ -60,6 +60,7 @@ type about[T any] struct {
 	word   string // "guest" or "machine"
 	page   string // where its page is: the name comes behind
 	after  string // the page to go to once it is gone
+	listed bool   // it has no page of its own, so forms return to after
 	name   func(T) string
 	told   func(notice string, t T) string
 	find   func(*visit) (T, error)
@@ -100,6 +101,9 @@ func (a *about[T]) offer(o *order[T], t T) offer {
 	f := offer{ID: o.ID, Title: o.Title, Told: a.told(o.Notice, t), Typed: o.Typed, Group: o.Group, Asks: len(o.Fields) > 0, Name: a.name(t), Word: a.word}
 	f.Saves = o.Group.isSetting() && f.Asks
 	f.Page, f.Tab = a.page+url.PathEscape(f.Name), cmp.Or(o.tab, o.Group.tab())
+	if a.listed {
+		f.Page, f.Tab = a.after, ""
+	}
 	if len(o.Fields) > 0 && o.Fields[0].Now != nil {
 		f.Now = o.now(t)
 	}

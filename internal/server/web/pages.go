@@ -29,7 +29,6 @@ func pages() []page {
 		{path: "/tasks", name: "tasks", look: lookTasks},
 		{path: "/tasks/{id}/stop", name: "order", fixed: true, look: lookStopTask},
 		{path: "/backup-policies", name: "backuppolicies", look: lookBackupPolicies},
-		{path: "/backup-policies/{name}", name: "backuppolicies", look: lookBackupPolicies},
 		{path: "/backup-policies/{name}/do/{order}", name: "order", fixed: true, look: ofBackupPolicies.look},
 		{path: "/placement", name: "placement", look: lookPlacement},
 		{path: "/join", name: "sheet", fixed: true, look: lookJoin},

@@ -27,7 +27,7 @@ func TestPageOfAGuestWithSnapshots(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	site.Set("/guests/kept", withSnapshot)
 	_, page := get(t, New(site, nil), "/guests/kept/backups")
-	for _, want := range []string{"The clone for twin on a", `value="25"`, "failed: no room", `"Size">3.0 GiB<`, `"Host">b<`, `"Expires"><time datetime="2026-12-08T10:00:00Z"`, "&lt;b&gt;12"} {
+	for _, want := range []string{"The clone for twin on a", `value="25"`, "failed: no room", `"Size">3.0 GiB, full copy<`, `"Host">b<`, `"Expires"><time datetime="2026-12-08T10:00:00Z"`, "&lt;b&gt;12"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page has no %q", want)
 		}

@@ -61,6 +61,7 @@ var shown = []struct {
 	{"guest-history", "/guests/ehr-web/history", night},
 	{"order-backup-plan", "/guests/ehr-db/do/backup-plan", night},
 	{"backup-policies", "/backup-policies", night},
+	{"order-backup-policy", "/backup-policies/gold/do/edit", night},
 	{"placement", "/placement", func() *invented.Site { return night().WithPool() }},
 	{"seals", "/seals", func() *invented.Site { return night().WithSeals(time.Now()) }},
 	{"tasks", "/tasks", func() *invented.Site { return night().WithTasks(time.Now()) }},

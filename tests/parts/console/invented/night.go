@@ -107,6 +107,7 @@ func Night() *Site {
 	was["guests"].([]M)[0]["drill"] = M{"next": Began.Add(24 * time.Hour), "plan": M{"schedule": "daily 03:00", "zone": "Europe/Berlin", "request": probes},
 		"last": M{"id": "d1", "host": "a", "began": Began, "state": "probing", "epoch": 48211, "answer_seconds": []float64{0.002}, "request": probes}}
 	ready["sentence"], ready["safe"] = "2 of 12 guests would not survive the loss of host a.", false
+	was["without_backup_plan"] = []string{"pacs", "ris"}
 	ready["at_risk"] = []string{"pacs", "ris"}
 	ready["hosts"].([]M)[0]["may_end"], ready["hosts"].([]M)[0]["sentence"] = false, "Keep it on: pacs and ris have no other copy."
 	ready["hosts"].([]M)[0]["reasons"] = []M{reason("last-copy", "a", "pacs and ris have no other copy", "wait until both are protected")}
