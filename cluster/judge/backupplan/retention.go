@@ -93,7 +93,7 @@ func (p *Posted) Made(folder string) bool {
 func (p *Posted) Manages(folder string) bool { return p.Adopted || p.Made(folder) }
 
 // Explain returns a guest's listed points with Retention set for those in the plan's folders. p may be nil.
-func (p *Posted) Explain(points []restorepoint.Point) []restorepoint.Point {
+func (p *Posted) Explain(cluster string, points []restorepoint.Point) []restorepoint.Point {
 	points = slices.Clone(points)
 	byHost := map[string][]restorepoint.Point{}
 	reasons := map[string][]string{}
@@ -101,6 +101,8 @@ func (p *Posted) Explain(points []restorepoint.Point) []restorepoint.Point {
 		switch {
 		case p == nil || b.Kind != restorepoint.Backup || b.Status == restorepoint.Missing || b.Status == restorepoint.OtherGuest:
 		case path.Dir(b.Directory) != p.Directory || !folderName.MatchString(b.Directory):
+		case b.MissingKey != "":
+		case b.Cluster != "" && (b.Cluster != cluster || b.Index < p.Created): // from before the guest was recreated, and never pruned
 		case !p.Manages(b.Directory):
 			reasons[b.ID] = []string{Held}
 		default:
@@ -150,9 +152,9 @@ type RetentionEffect struct {
 }
 
 // Expiring returns the points that next would delete and old would not, with the reasons that keep them now. Either plan may be nil.
-func Expiring(old, next *Posted, points []restorepoint.Point) (lost []restorepoint.Point) {
-	before := old.Explain(points)
-	for i, b := range next.Explain(points) {
+func Expiring(old, next *Posted, cluster string, points []restorepoint.Point) (lost []restorepoint.Point) {
+	before := old.Explain(cluster, points)
+	for i, b := range next.Explain(cluster, points) {
 		if slices.Contains(b.Retention, Expired) && !slices.Contains(before[i].Retention, Expired) {
 			lost = append(lost, before[i])
 		}

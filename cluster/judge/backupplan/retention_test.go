@@ -53,7 +53,7 @@ func (a *archive) points() (all []restorepoint.Point) {
 	for _, c := range a.chains {
 		all = append(all, c.Points...)
 	}
-	return a.Explain(all)
+	return a.Explain("here", all)
 }
 
 func (a *archive) keeps(t *testing.T, reason, want string) {
@@ -197,12 +197,15 @@ func TestExpiringPredictsPruning(t *testing.T) {
 		"adopted":           {func(p *Posted, _ []restorepoint.Point) { p.Policy, p.Adopted = "tin", true }, 3},
 		"another directory": {func(p *Posted, _ []restorepoint.Point) { p.Directory = path.Dir(p.Directory) }, 0},
 		"a renamed folder":  {func(_ *Posted, all []restorepoint.Point) { all[0].Directory += ".audit" }, 2},
+		"a locked chain":    {func(_ *Posted, all []restorepoint.Point) { all[4].MissingKey = "1" }, 2},
+		"another cluster":   {func(_ *Posted, all []restorepoint.Point) { all[4].Cluster = "lost" }, 2},
+		"a recreated guest": {func(p *Posted, all []restorepoint.Point) { p.Created, all[4].Cluster = 7, "here" }, 2},
 		"unshared storage":  {func(_ *Posted, all []restorepoint.Point) { all[0].Hosts = []string{"b"} }, 2},
 	} {
 		next, points := a.Posted, a.points()
 		next.KeepDaily = 2
 		c.change(&next, points)
-		if lost := Expiring(&a.Posted, &next, points); len(lost) != c.want {
+		if lost := Expiring(&a.Posted, &next, "here", points); len(lost) != c.want {
 			t.Errorf("%s: %d expire, want %d", name, len(lost), c.want)
 		}
 	}

@@ -97,7 +97,7 @@ func (c *call) retentionEffect(changes ...backupjobs.Change) (e console.Retentio
 		if old == next {
 			continue
 		}
-		if lost := backupplan.Expiring(old, next, c.Catalog.List(name)); len(lost) > 0 {
+		if lost := backupplan.Expiring(old, next, c.Catalog.Owner(*change.Guest).Cluster, c.Catalog.List(name)); len(lost) > 0 {
 			e.Expiring, losing = append(e.Expiring, lost...), append(losing, name)
 		}
 		var text string

@@ -10,7 +10,7 @@ func (s *Server) restorePoints(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	points := s.d.Guests().Catalog.List(name)
 	if a, err := s.d.Node().Find(name); err == nil {
-		points = s.d.Guests().Backups.State(&a).Plan.Explain(points)
+		points = s.d.Guests().Backups.State(&a).Plan.Explain(s.d.Guests().Catalog.Owner(a).Cluster, points)
 	} else if len(points) == 0 {
 		return nil, err
 	}

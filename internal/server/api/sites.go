@@ -126,6 +126,7 @@ var TakeOverSite = declare(Declaration{
 func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sites.Step) (steps []sites.Step) {
 	after, byName := map[string][]string{}, map[string]sites.Step{}
 	var candidates []site.Candidate
+	covered := slices.ContainsFunc(s.d.Guests().Backups.Policies(), func(p console.BackupPolicyStatus) bool { return p.Tag == "" }) // copies have no tags
 	for _, step := range found {
 		after[step.Guest] = nil
 		if step.Error == "" {
@@ -135,7 +136,9 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 			} else {
 				after[step.Guest] = p.Found.Description.Spec.StartAfter
 				candidates = append(candidates, site.Candidate{Guest: step.Guest, Time: step.Time, Nets: p.Spec.Nets})
-				warnings = append(warnings, fmt.Sprintf("it has no backup plan here: set one with `pollux backup plan set %s`", plain.Shell(step.Guest)))
+				if !covered {
+					warnings = append(warnings, fmt.Sprintf("it has no backup plan here: set one with `pollux backup plan set %s`", plain.Shell(step.Guest)))
+				}
 				step.Job, step.Warnings, step.Begin = p.ID, append(step.Warnings, warnings...), func(ctx context.Context) error { return s.beginTaken(ctx, p) }
 			}
 		}
