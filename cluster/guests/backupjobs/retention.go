@@ -27,7 +27,7 @@ func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted) ([
 	if err != nil {
 		return nil, err
 	}
-	folders = slices.DeleteFunc(folders, func(f backups.Folder) bool { return !plan.Manages(f.Name) })
+	folders = slices.DeleteFunc(folders, func(f backups.Folder) bool { return f.Locked || !plan.Manages(f.Name) })
 	chains := make([]backupplan.Chain, len(folders))
 	for i, s := range series(folders) {
 		chains[i].Series = s

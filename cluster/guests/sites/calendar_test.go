@@ -16,6 +16,7 @@ func TestCalendarRetentionOfSiteCopies(t *testing.T) {
 		return site.Arrival{Folder: folder, Number: number, At: time.Date(year, month, 1, 0, 0, 0, 0, time.UTC)}
 	}
 	copies := []site.Arrival{
+		{Folder: "locked", Number: 1, Damage: "no key", Locked: true},
 		arrived("backdated", 1, 2020, 5), arrived("old", 1, 2018, 1), arrived("kept", 1, 2019, 1),
 		arrived("cut", 1, 2019, 12), arrived("cut", 2, 2020, 1), arrived("cut", 3, 2020, 2), arrived("new", 1, 2020, 6),
 	}

@@ -168,7 +168,7 @@ func refused(err error) Answer {
 	if err == nil {
 		return Answer{}
 	}
-	return Answer{Refused: plain.Short(err.Error(), errorMax), Damaged: errors.Is(err, backups.ErrDamaged) || errors.Is(err, backups.ErrMismatch)}
+	return Answer{Refused: plain.Short(err.Error(), errorMax), Damaged: errors.Is(err, backups.ErrDamaged) || errors.Is(err, backups.ErrMismatch) || errors.Is(err, backups.ErrLocked)}
 }
 
 // Greet says whether a site may deposit copies.

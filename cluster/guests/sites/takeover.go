@@ -83,10 +83,10 @@ func (s *Sites) step(ctx context.Context, t *site.Site, guest string, before tim
 	case good.Folder != "":
 		step.Time, step.From = good.Time, restores.Origin{Guest: guest, Directory: filepath.Join(directory(t), guest, good.Folder), Backup: good.Number}
 		if step.Older = damaged.Folder != ""; step.Older {
-			step.Warnings = []string{fmt.Sprintf("the newer copy %s is damaged (%s), so %s is used", damaged.Label(), damaged.Damage, good.Label())}
+			step.Warnings = []string{fmt.Sprintf("the newer copy %s, so %s is used", damaged.Problem(), good.Label())}
 		}
 	case damaged.Folder != "":
-		step.Error = fmt.Sprintf("there is no intact copy: %s is damaged (%s)", damaged.Label(), damaged.Damage)
+		step.Error = "there is no intact copy: " + damaged.Problem()
 	case len(copies) > 0:
 		step.Error = "no complete copy had arrived by then"
 	default:

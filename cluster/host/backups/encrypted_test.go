@@ -126,8 +126,18 @@ func TestAMissingKeyIsNoDamage(t *testing.T) {
 	p.from = filepath.Join(f.Dir.Name(), name)
 	_, err = p.backUpWith(patientDisk(), keys)
 	p.ok(err)
-	_, err = f.List(t.Context())
-	for i, err := range []error{err, f.Verify(t.Context(), name), f.Remove(name)} {
+	if all, err := f.List(t.Context()); err != nil || !all[0].Locked || all[0].Damaged || all[0].Backups != 0 {
+		t.Errorf("%+v, %v", all, err)
+	}
+	if all, err := f.Copies(t.Context(), nil); err != nil || !strings.Contains(all[0].Problem(), "is locked") {
+		t.Errorf("%+v, %v", all, err)
+	}
+	for series, want := range map[string]error{"day": ErrLocked, "next": nil} {
+		if _, err := f.Expect(t.Context(), Parcel{Guest: "ehr", Series: series, Number: 2}); !errors.Is(err, want) {
+			t.Errorf("a site copy for chain %s: %v", series, err)
+		}
+	}
+	for i, err := range []error{f.Verify(t.Context(), name), f.Remove(name)} {
 		if encryption.Missing(err) == "" || errors.Is(err, ErrDamaged) {
 			t.Errorf("step %d: %v", i, err)
 		}

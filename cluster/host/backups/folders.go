@@ -48,6 +48,7 @@ type Folder struct {
 	Name    string
 	Backups int // that have all their images, with all that these build on
 	Damaged bool
+	Locked  bool // an encryption key is missing, so it is neither continued, counted nor deleted
 	number  int
 	whole   map[int]bool // of those Backups, by their numbers
 }
@@ -82,7 +83,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		folder.Backups = len(folder.whole)
 		_, unmarked := dir.Lstat(damagedFile)
 		dir.Close()
-		if err != nil {
+		if folder.Locked = encryption.Missing(err) != ""; err != nil && !folder.Locked {
 			return nil, fmt.Errorf("%s: %w", e.Name(), cause(err))
 		}
 		folder.Damaged = damage != nil || !errors.Is(unmarked, fs.ErrNotExist)

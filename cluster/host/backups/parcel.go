@@ -151,6 +151,9 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	}
 	d := &Delivery{Parcel: p}
 	if k := slices.IndexFunc(folders, func(o Folder) bool { return strings.HasSuffix(o.Name, "."+p.Series) }); k >= 0 {
+		if folders[k].Locked {
+			return nil, fmt.Errorf("%s %w", folders[k].Name, ErrLocked)
+		}
 		for d.folder = folders[k].Name; folders[k].whole[d.Has+1]; {
 			d.Has++
 		}
@@ -185,6 +188,9 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 
 // ErrMismatch says that a series can't be continued, because the stored image differs from the sender's.
 var ErrMismatch = errors.New("does not match the backup of that number that is here, and copies are never replaced: the plan must take a new full backup")
+
+// ErrLocked says that a series can't be continued without its key.
+var ErrLocked = errors.New("needs an encryption key that the receiving site lacks: the plan must take a new full backup")
 
 func errOther(file string) error { return fmt.Errorf("%s %w", file, ErrMismatch) }
 
@@ -256,7 +262,7 @@ func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
 		if errors.Is(err, ErrNoBackup) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, ErrNoBackup)
 		}
-		if errors.Is(err, ErrDamaged) {
+		if errors.Is(err, ErrDamaged) || encryption.Missing(err) != "" { // the sender still has it
 			err = errors.Join(err, f.keepOnly(nil))
 		}
 		if err != nil {

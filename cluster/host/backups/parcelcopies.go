@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/internal/base/encryption"
 )
 
 // Held returns the copies without known damage, oldest first. It reads no data of disks.
@@ -46,7 +47,10 @@ func (f Folders) Copies(ctx context.Context, maxAge map[string]time.Duration) (a
 	}
 	restorepoint.Sort(points)
 	for _, p := range points {
-		all = append(all, site.Arrival{Folder: p.Directory, Number: p.Number, Time: p.Time.UTC(), At: arrivals[p.ID], Damage: p.Damage})
+		if p.MissingKey != "" {
+			p.Damage = encryption.MissingKey(p.MissingKey).Error()
+		}
+		all = append(all, site.Arrival{Folder: p.Directory, Number: p.Number, Time: p.Time.UTC(), At: arrivals[p.ID], Damage: p.Damage, Locked: p.MissingKey != ""})
 	}
 	return all, nil
 }

@@ -33,7 +33,16 @@ type Arrival struct {
 	Number int
 	// At is by the receiver's clock. Time is the moment that it holds, as the sender says, but never after At.
 	Time, At time.Time
-	Damage   string
+	Damage   string // why it can't be restored
+	Locked   bool   // that is only a missing encryption key
+}
+
+// Problem says why a copy with Damage can't be restored.
+func (a Arrival) Problem() string {
+	if a.Locked {
+		return a.Label() + " is locked (" + a.Damage + ")"
+	}
+	return a.Label() + " is damaged (" + a.Damage + ")"
 }
 
 // Expired are the series to delete. all are in the order of the moments that they hold. A series goes once a later good copy, and all of its own, have been
@@ -42,7 +51,7 @@ func Expired(all []Arrival, keep time.Duration, now time.Time) (series []string)
 	old := func(a Arrival) bool { return now.Sub(a.At) >= keep }
 	needed, replaced := map[string]bool{}, false
 	for _, a := range slices.Backward(all) {
-		needed[a.Folder] = needed[a.Folder] || !replaced || !old(a)
+		needed[a.Folder] = needed[a.Folder] || !replaced || !old(a) || a.Locked
 		replaced = replaced || old(a) && a.Damage == ""
 	}
 	for _, name := range slices.Sorted(maps.Keys(needed)) {

@@ -47,6 +47,7 @@ func (s *Site) Mirror(guest string, listed, reported []restorepoint.Point) []res
 		listed = append(listed, restorepoint.Point{
 			ID: id(p.ID), Parent: id(p.Parent), Kind: restorepoint.SiteCopy, Guest: guest, Site: s.Name, Offsite: true, UUID: p.UUID,
 			Capture: p.Capture, Hardware: p.Hardware, Directory: p.Directory, Number: p.Number, Bytes: p.Bytes, Verified: p.Verified, Damage: p.Damage,
+			Encrypted: p.Encrypted,
 		})
 	}
 	return listed

@@ -127,7 +127,7 @@ func TestFallback(t *testing.T) {
 		{"bad", true, "b #1 of 2026-12-22 00:00:00 UTC: repeat the site failover to use it"},
 		{"", true, "a #1 of 2026-12-21 00:00:00 UTC: repeat the site failover of this guest with --before 2026-12-22T00:00:00Z"},
 	} {
-		all := []Arrival{{"a", 1, ago(3), ago(3), ""}, {"b", 1, ago(2), ago(2), ""}, {"b", 2, ago(1), ago(1), c.recorded}}
+		all := []Arrival{{"a", 1, ago(3), ago(3), "", false}, {"b", 1, ago(2), ago(2), "", false}, {"b", 2, ago(1), ago(1), c.recorded, false}}
 		if got := Fallback(all, time.Time{}, all[2], c.unreadable); strings.TrimPrefix(got, "the newest good copy is ") != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}

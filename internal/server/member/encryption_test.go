@@ -2,6 +2,7 @@ package member
 
 import (
 	"bytes"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -128,4 +129,30 @@ func TestEncryptedSiteCopies(t *testing.T) {
 	says(t, "without the key", second(south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"})), console.CodeRefused, "add-key")
 	south.ok(south.client.AddEncryptionKey(ctx, key))
 	south.takesOver("north", image, disk)
+}
+
+func TestBackupsContinueBesideALockedChain(t *testing.T) {
+	t.Parallel()
+	p := newPlanned(t)
+	plan := *p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }).Plan
+	plan.Keep = 1
+	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: plan}))
+	backUp := func(folder string, number int) { t.Helper(); p.run(); p.made(folder, number) }
+	backUp("0001", 1)
+	images, _ := filepath.Glob(p.dir + "/*/g-disk0.*")
+	lost, _ := encryption.Parse(encryption.NewKey())
+	var locked bytes.Buffer
+	p.ok(nil, lost.Public()[0].Write(&locked, func(io.Writer) error { return nil }))
+	p.ok(nil, os.WriteFile(images[0]+".age", locked.Bytes(), 0o600))
+	p.ok(nil, os.Remove(images[0]))
+	backUp("0002", 1)
+	backUp("0002", 2)
+	backUp("0003", 1)
+	p.w.eventually("the locked chain and the newest remain", func() bool {
+		left, _ := filepath.Glob(p.dir + "/*/g-disk0.*")
+		return len(left) == 2 && left[0] == images[0]+".age"
+	})
+	if b := p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }); b.Undeleted != "" {
+		t.Error(b.Undeleted)
+	}
 }
