@@ -23,7 +23,7 @@ func (s *Store) Adopt(writes []checkpoint.DiskWrite, t pact.Term, e pact.Epoch) 
 		r, err := s.Reserve(writes[:n], false)
 		switch {
 		case err == nil:
-			s.Commit(r, t, e, false)
+			s.w.commit(r, t, e, false)
 			writes = writes[n:]
 			n = min(n, len(writes))
 		case errors.Is(err, journal.ErrTooLarge) && n > 1:

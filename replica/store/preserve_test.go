@@ -57,12 +57,11 @@ func TestDiscardsDuringABackupDoNotStallTheJournal(t *testing.T) {
 }
 
 // A replica that is cut off asks for a failover, in vain.
-func TestBackupSurvivesARefusedFailoverAndTheResync(t *testing.T) {
+func TestBackupSurvivesARefusedFailover(t *testing.T) {
 	x := newTracked(t, 2)
 	_, err := x.try(BackupOptions{After: func() error {
 		x.s.promoting.Store(new(time.Now().Add(-2 * failoverGrace)))
-		x.must(x.s.BeginResync(5))
-		commit(t, x.s, 1, true, 5, "resynchronized")
+		commit(t, x.s, 1, false, 5, "replication continues")
 		return x.s.Settled()()
 	}})
 	x.must(err)

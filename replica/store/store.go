@@ -88,6 +88,7 @@ type Store struct {
 
 	copying   atomic.Bool               // a backup is in progress
 	promoting atomic.Pointer[time.Time] // since when a failover waits for the disks
+	term      atomic.Uint64             // of the last Commit
 
 	w     *worker
 	watch Watch
@@ -313,7 +314,6 @@ func (s *Store) setMarks(change func(*mark.Mark) bool) error {
 // BeginResync makes the disks ready to be overwritten: when it returns, every disk is marked inconsistent and the old
 // journal is void, durably. Until the first epoch that is not Syncing, writes go to the disks without a journal.
 func (s *Store) BeginResync(term pact.Term) error {
-	s.promoting.Store(nil) // it was refused
 	s.taken.Store(true)
 	s.w.setDirect(true)
 	return s.w.do(func() error { return s.overwrite(term) })
@@ -448,6 +448,9 @@ func (s *Store) Cancel(r Reservation) { s.w.cancel(r) }
 // Commit takes the writes of a committed epoch; they reach the disks in order. It blocks only where
 // a thousand epochs wait already.
 func (s *Store) Commit(r Reservation, t pact.Term, e pact.Epoch, syncing bool) {
+	if s.term.Swap(uint64(t)) < uint64(t) { // replication continues in a new term, so no failover is pending
+		s.promoting.Store(nil)
+	}
 	s.w.commit(r, t, e, syncing)
 }
 
