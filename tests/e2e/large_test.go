@@ -213,6 +213,10 @@ func TestLargeDisks(t *testing.T) {
 	if read := l.readByBackup("b"); read < data || read > 2*data {
 		t.Errorf("the full backup has read %d bytes", read)
 	}
+	l.await("a base in b's record of changes, which the tracking needs after a crash", func() bool {
+		record, _ := os.ReadFile(filepath.Join(filepath.Dir(l.disk("b")), "changes"))
+		return bytes.HasPrefix(record, []byte("PXDC"))
+	})
 	incremental := func(after, host string, limit int64) {
 		t.Helper()
 		l.backUp(host)
