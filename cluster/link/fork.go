@@ -48,6 +48,7 @@ type ForkState struct {
 	Confinement string     `json:"confinement,omitempty"` // as in Status
 	Copied      int        `json:"copied,omitempty"`      // of its memory, in percent
 	Runs        bool       `json:"runs,omitempty"`
+	Boots       bool       `json:"boots,omitempty"` // it is a fork of a mirror, and boots from its disks
 	Comparison  Comparison `json:"comparison,omitzero"`
 	// Over says why it has ended, and Broken that this was the guest's doing, or that of its state.
 	Over   string `json:"over,omitempty"`

@@ -8,7 +8,7 @@ type Status struct {
 	Party pact.Party `json:"party"`
 	Role  Role       `json:"role"`
 	Term  pact.Term  `json:"term"`
-	Mode  string     `json:"mode"` // "stopped", "solo", "syncing", "protected", "deciding", "switching"
+	Mode  string     `json:"mode"` // "stopped", "solo", "syncing", "protected", "mirrored", "deciding", "switching"
 	// Detail says why it is in that mode and what it waits for, for people. cluster/judge/health makes it of the facts.
 	Detail string `json:"detail,omitempty"`
 	Facts  []Fact `json:"facts,omitzero"` // until level 2: nil where the process has made Detail itself

@@ -42,6 +42,7 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		if a.Suspended.Term != a.Term { // whatever has raised the term, the saved memory is of the time before
 			a.Suspended = Suspension{}
 		}
+		a.Mirrored = a.Mirrored && a.Mode == Protected
 		a.endWaiting()
 		if a.Term != g.Assignment.Term && cmd.Kind != Stop {
 			a.Halted = ""
@@ -123,6 +124,10 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return stop(a, cmd)
 	case Protect:
 		return protect(a, cmd)
+	case DropMemory:
+		return dropMemory(a, cmd)
+	case ProtectMemory:
+		return protectMemory(a, cmd)
 	case Promote:
 		return promote(a, cmd)
 	case GoSolo:

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// OutputMode is how a protected guest's answers may leave. It changes nobody's rights.
+// OutputMode is how the operator wants a guest replicated. By itself it changes nobody's rights.
 type OutputMode string
 
 const (
@@ -15,11 +15,21 @@ const (
 	Lockstep OutputMode = "lockstep"
 	// AlwaysLockstep has it run whether that pays or not: for measurements and tests.
 	AlwaysLockstep OutputMode = "always-lockstep"
+	// Mirror replicates only the disks. A failover restarts the guest.
+	Mirror OutputMode = "mirror"
 )
+
+// Level is the cluster level that the value needs, beyond that of the field that holds it.
+func (m OutputMode) Level() int {
+	if m == Mirror {
+		return 4
+	}
+	return 1
+}
 
 // OutputModes are all of them, as people say them.
 func OutputModes() []string {
-	return []string{string(Checkpoints), string(Lockstep), string(AlwaysLockstep)}
+	return []string{string(Checkpoints), string(Lockstep), string(AlwaysLockstep), string(Mirror)}
 }
 
 // Runs reports whether the replica may run the guest.
@@ -46,5 +56,5 @@ func CheckOutputMode(m OutputMode) error {
 	if slices.Contains(OutputModes(), string(m.Named())) {
 		return nil
 	}
-	return fmt.Errorf("mode %q: %s, %s and %s are possible", m, Checkpoints, Lockstep, AlwaysLockstep)
+	return fmt.Errorf("mode %q: %s, %s, %s and %s are possible", m, Checkpoints, Lockstep, AlwaysLockstep, Mirror)
 }

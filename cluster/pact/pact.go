@@ -52,6 +52,10 @@ type Assignment struct {
 	Primary Party `json:"primary"`
 	// Replica may take over. Set in mode Protected only.
 	Replica Party `json:"replica"`
+	// Mirrored says that the replica holds only the disks, so that a failover restarts the guest. Set in mode Protected only.
+	Mirrored bool `json:"mirrored,omitempty" level:"4"`
+	// Restarted is the term of the last such failover.
+	Restarted Term `json:"restarted,omitempty" level:"4"`
 	// Base is the oldest epoch from which the replica may promote, in the numbering of BaseTerm. Protect sets it to the
 	// epoch that it names, Switchover to the final epoch, and Promote to the epoch from which the new primary went on.
 	// A Start that resumes sets BaseTerm to the term of the suspension.
@@ -140,7 +144,9 @@ type Spec struct {
 	// DropReplicaMS is how long the guest waits for a replica that can't keep up, in milliseconds. Then it runs without
 	// one for a while. 0: it always waits.
 	DropReplicaMS uint32 `json:"drop_replica_ms,omitempty"`
-	// Mode is how its answers may leave while it is protected. Empty is Checkpoints.
+	// MirrorAfterMS is the alternative to DropReplicaMS: after that time the guest falls back to a mirror for a while.
+	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty" level:"4"`
+	// Mode is how it is replicated. Empty is Checkpoints.
 	Mode OutputMode `json:"mode,omitempty" level:"3"`
 	// StopMS is how long the guest may take from its power button until it is stopped by force, in milliseconds. 0: as long as its
 	// host's configuration says.
@@ -294,6 +300,9 @@ const (
 	SetPoweroff Kind = "set-poweroff" // what happens when the guest powers itself off: OnPoweroff
 	DiskSynced  Kind = "disk-synced"  // By = the replica of a CleanStop, said by its host: its disks bear the stop's marker
 	DiskChanged Kind = "disk-changed" // the disks of By.Host were modified after a CleanStop; with NoMarker they are lost
+
+	DropMemory    Kind = "drop-memory"    // sets Mirrored. By = the primary
+	ProtectMemory Kind = "protect-memory" // clears it. By = the primary, Epoch = an acknowledged one with complete memory
 )
 
 // Level is the level that a cluster needs before a command of this kind is proposed (see consensus.Level).
@@ -303,7 +312,7 @@ func (k Kind) Level() int {
 		return 2
 	case Plug, RestoreDisks, Suspend, Saved, ImageLost, Resume, Discard:
 		return 3
-	case DiskSynced, DiskChanged:
+	case DiskSynced, DiskChanged, DropMemory, ProtectMemory:
 		return 4
 	}
 	return max(1, settings[k].level)
@@ -331,6 +340,10 @@ type Command struct {
 	CPU *CPUSpec `json:"cpu,omitempty"`
 	// DropReplicaMS, with SetSlow, is the Spec's from now on.
 	DropReplicaMS uint32 `json:"drop_replica_ms,omitempty"`
+	// MirrorAfterMS, with SetSlow, is the Spec's from now on.
+	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty" level:"4"`
+	// Mirrored, with Protect, says that the replica holds only the disks.
+	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Mode, with SetMode, is the Spec's from now on.
 	Mode OutputMode `json:"mode,omitempty" level:"3"`
 	// OnPanic, with SetPanic, is the Spec's from now on.

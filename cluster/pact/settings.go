@@ -14,9 +14,9 @@ type setting struct {
 }
 
 var settings = map[Kind]setting{
-	SetSlow: scalar(1, func(s *Spec, c Command) (*uint32, uint32, error) {
-		return &s.DropReplicaMS, c.DropReplicaMS, CheckDrop(c.DropReplicaMS)
-	}),
+	SetSlow: {1, setSlow, func(a *Assignment, c Command) bool {
+		return a.Spec.DropReplicaMS == c.DropReplicaMS && a.Spec.MirrorAfterMS == c.MirrorAfterMS
+	}},
 	SetPanic: scalar(2, func(s *Spec, c Command) (*PanicPolicy, PanicPolicy, error) {
 		return &s.OnPanic, c.OnPanic, CheckPanic(c.OnPanic)
 	}),
@@ -64,7 +64,7 @@ func (a Assignment) Preview(cmd Command) (_ Spec, refused string) {
 
 // checkPolicies is a part of Validate. Some of the errors may be nil.
 func (s Spec) checkPolicies() []error {
-	return []error{CheckPanic(cmp.Or(s.OnPanic, PanicRestart)), CheckPoweroff(s.OnPoweroff.Named()), CheckDrop(s.DropReplicaMS)}
+	return []error{CheckPanic(cmp.Or(s.OnPanic, PanicRestart)), CheckPoweroff(s.OnPoweroff.Named()), CheckSlow(s.DropReplicaMS, s.MirrorAfterMS)}
 }
 
 // CheckPanic says what is wrong with a policy that is given.
@@ -88,7 +88,7 @@ func (s Spec) machine() Spec {
 	s = s.Clone()
 	s.Hosts, s.StartAfter, s.OnPanic, s.DropReplicaMS, s.StopMS, s.UserFiles, s.Test = nil, nil, "", 0, 0, false, false
 	s.CPU.Policy, s.Clock, s.ClockOffset, s.CDROM = "", "", 0, s.CDROM.Empty()
-	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff = false, "", ""
+	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS = false, "", "", 0
 	for i := range s.Disks {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
 	}

@@ -114,6 +114,9 @@ func (a Assignment) Check() error {
 	default:
 		return fmt.Errorf("mode %q", a.Mode)
 	}
+	if a.Mirrored && a.Mode != Protected || a.Restarted > a.Tenure {
+		return fmt.Errorf("%s since term %d, yet mirrored or restarted later", a.Mode, a.Tenure)
+	}
 	if a.Term == 0 && (a.Mode != Stopped || !a.Primary.IsZero()) {
 		return errors.New("term 0, yet it was started")
 	}

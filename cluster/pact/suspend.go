@@ -97,7 +97,8 @@ func (s *Suspension) without(leaves func(host string) bool) {
 
 // suspension is what a Stop of the next term makes of the processes that hold the guest's memory.
 func suspension(a *Assignment) Suspension {
-	return Suspension{Term: a.Term + 1, Writing: slices.DeleteFunc(a.Parties(), a.IsGone)}
+	lacksMemory := func(p Party) bool { return a.IsGone(p) || a.Mirrored && p == a.Replica }
+	return Suspension{Term: a.Term + 1, Writing: slices.DeleteFunc(a.Parties(), lacksMemory)}
 }
 
 // saved records that the image of a process is whole and durable.

@@ -28,7 +28,7 @@ func protect(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("epoch %d is said to be of term %d, the guest is at term %d", cmd.Epoch, cmd.EpochTerm, a.Term)
 	}
 	a.Term++
-	a.Mode, a.Replica = Protected, other
+	a.Mode, a.Replica, a.Mirrored = Protected, other, cmd.Mirrored
 	a.Base, a.BaseTerm = cmd.Epoch, epochTerm(cmd)
 	return ""
 }
@@ -59,8 +59,7 @@ func promote(a *Assignment, cmd Command) string {
 	case numbering < a.BaseTerm, numbering == a.BaseTerm && cmd.Epoch < a.Base:
 		return fmt.Sprintf("epoch %d (term %d) is older than epoch %d (term %d), from which on it may take over", cmd.Epoch, numbering, a.Base, a.BaseTerm)
 	}
-	install(a, cmd.By)
-	a.Mode, a.Replica = Solo, Party{}
+	failOver(a)
 	a.Base, a.BaseTerm = cmd.Epoch, numbering
 	return ""
 }
@@ -84,8 +83,7 @@ func surrender(a *Assignment, cmd Command) string {
 	if a.IsGone(a.Replica) {
 		return fmt.Sprintf("the replica %v is gone, nobody could go on", a.Replica)
 	}
-	install(a, a.Replica)
-	a.Mode, a.Replica = Solo, Party{}
+	failOver(a)
 	return ""
 }
 
@@ -95,6 +93,8 @@ func switchover(a *Assignment, cmd Command) string {
 		return r
 	}
 	switch {
+	case a.Mirrored:
+		return "the replica holds only the disks: the memory has to be copied first"
 	case a.IsGone(a.Replica):
 		return fmt.Sprintf("the replica %v is gone, nobody could go on", a.Replica)
 	case !marked(a):

@@ -29,6 +29,8 @@ type ProcessInfo struct {
 	Crowded bool `json:"crowded,omitempty"`
 	// Patches says that it follows link.ReadsPatches. Until level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
+	// Mirrors says that it supports mirror mode. Until level 4: it may not.
+	Mirrors bool `json:"mirrors,omitempty"`
 	// AgeSeconds is how long ago it was started.
 	AgeSeconds float64 `json:"age_seconds,omitempty"`
 	// Usage is what it had taken of its host at the moment of HostInfo.Load; nil: not known.

@@ -153,6 +153,9 @@ func (a Propose) String() string {
 	if c.Epoch != 0 {
 		s += fmt.Sprintf(" epoch=%d", c.Epoch)
 	}
+	if c.Mirrored {
+		s += " mirrored"
+	}
 	if c.Suspend {
 		s += " suspend"
 	}

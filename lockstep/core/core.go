@@ -31,6 +31,7 @@ type Core struct {
 	markerAsked pact.Term
 
 	stream stream
+	mirror mirroring
 	pages  map[uint32]damagedPage // damaged, and asked for
 	giveUp bool                   // they will not be mended, and the driver has not been told
 	reads  map[uint64]failedRead  // of the guest's disks, that wait for the replica's copy
@@ -87,6 +88,8 @@ type asked struct {
 	goSolo     bool
 	cancel     bool
 	switchover bool
+	memory     pact.Kind  // DropMemory or ProtectMemory
+	memoryFrom pact.Epoch // of ProtectMemory
 	// parted: the stream has ended after Switchover was asked. Most often the twin runs the guest by then, and has ended it.
 	parted bool
 }
@@ -198,12 +201,10 @@ func (c *Core) absorb(ev Event) {
 		c.marker = max(c.marker, ev.Term)
 	case Shed:
 		c.shedReplica(ev.Why)
+	case MirrorWanted:
+		c.mirror.wanted, c.mirror.why = ev.On, ev.Why
 	case SwitchoverOrdered:
-		if why := c.refuseSwitchover(); why != "" {
-			c.act(Refuse{why})
-		} else {
-			c.switching = true
-		}
+		c.orderSwitchover()
 	case SwitchoverExpired:
 		c.switching = false
 	case Faulty:
@@ -300,7 +301,9 @@ func (c *Core) adopt(a pact.Assignment) {
 	}
 	c.asked = asked{}
 	c.sealed = 0
-	c.switching = false
+	if c.switching = c.mirror.switchover && a.FaultTolerant(); c.switching {
+		c.mirror.switchover = false
+	}
 	if c.shed {
 		c.shed = false
 		c.dropStream("the replica can't keep up")
@@ -461,6 +464,9 @@ func (c *Core) pagesLost() {
 
 func (c *Core) capturedEpoch(ev Captured) {
 	c.captured = max(c.captured, ev.Epoch)
+	if ev.NoMemory {
+		c.mirror.lastBare = max(c.mirror.lastBare, ev.Epoch)
+	}
 	if c.stream.state != streamUp {
 		ev.Complete = false
 	}
@@ -473,7 +479,7 @@ func (c *Core) capturedEpoch(ev Captured) {
 		// otherwise by a higher term only.
 		c.final = ev.Epoch
 	case ev.Complete && c.wantsSeal():
-		c.sealed = ev.Epoch
+		c.sealed, c.mirror.sealed = ev.Epoch, !c.replicatesMemory()
 	}
 }
 
@@ -493,7 +499,7 @@ func (c *Core) refuseSwitchover() string {
 		return "a decision is awaited: " + c.detail
 	case c.power != "" || c.killed != "":
 		return "the guest is being stopped"
-	case c.switching || c.final != 0:
+	case c.switching || c.mirror.switchover || c.final != 0:
 		return "a switchover is in progress"
 	}
 	return ""

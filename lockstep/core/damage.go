@@ -26,7 +26,7 @@ func (c *Core) damaged(ev Damaged) {
 	}
 	why := fmt.Sprintf("uncorrectable memory error in page %d", ev.Page)
 	_, known := c.pages[ev.Page]
-	switch held := c.stream.state == streamUp && c.stream.filled; {
+	switch held := c.stream.state == streamUp && c.stream.filled && c.replicatesMemory(); {
 	case c.entitled().IsZero() && !ev.Needed && (ev.Dirty || !held):
 		// Nobody has the content, nobody could go on from an earlier one, and the guest may never want it.
 		c.detail = why + ", which the guest has not accessed since: it keeps running, but can't be protected here"
@@ -34,6 +34,8 @@ func (c *Core) damaged(ev Damaged) {
 		return
 	case known && !ev.Dirty:
 		return // it has been asked for
+	case !held && c.a.Mirrored:
+		c.setFault(why + ", and the mirror has no copy of the memory")
 	case !held:
 		c.setFault(why + ", and no replica to repair it from")
 	case ev.Dirty:

@@ -11,6 +11,7 @@ import (
 func (c *Core) derive(again bool) {
 	wanted := c.wanted()
 	c.asking = len(wanted) > 0
+	c.deriveMemory()
 	c.deriveCPU()
 	c.deriveGate()
 	c.deriveSeal()
@@ -51,7 +52,7 @@ func (c *Core) deriveGate() {
 // binds reports whether a takeover would go on from the run that has agreed. The replica drops that run when it gets the next epoch, so none may have been
 // captured. And whatever holds acknowledged output back holds this back too.
 func (c *Core) binds(ev Agreed) bool {
-	return c.a.Mode == pact.Protected && c.stream.state == streamUp && ev.Stream == c.stream.id && !c.Blocked() &&
+	return c.a.FaultTolerant() && c.stream.state == streamUp && ev.Stream == c.stream.id && !c.Blocked() &&
 		ev.Common == c.captured && c.acked == c.captured && c.released == c.captured && c.final == 0 && c.fault == "" && !c.asked.goSolo
 }
 
@@ -127,7 +128,7 @@ func (c *Core) wanted() []pact.Command {
 // asked until the term has risen, or until another takes its place whose commitment also ends it.
 func (c *Core) decision() (pact.Command, bool) {
 	protect := func() (pact.Command, bool) {
-		return pact.Command{Kind: pact.Protect, Other: c.asked.target, Epoch: c.sealed}, true
+		return pact.Command{Kind: pact.Protect, Other: c.asked.target, Epoch: c.sealed, Mirrored: c.mirror.sealed}, true
 	}
 	protected := c.a.Mode == pact.Protected
 	if c.fault != "" {
@@ -168,7 +169,7 @@ func (c *Core) decision() (pact.Command, bool) {
 		c.asked.protect, c.asked.target = true, c.stream.party
 		return protect()
 	}
-	return pact.Command{}, false
+	return c.modeChange()
 }
 
 // ask puts a question, unless it was put already and this is no time to repeat it.

@@ -41,4 +41,6 @@
 //     can supply, is a fault.
 //  11. The one exception to 2: a frame of the running epoch may leave when the entitled replica's run has sent it too, if that run began at the
 //     newest captured epoch and all output before has left.
+//  12. Epochs go without memory only while no assignment that has been applied, or that an open question may bring, calls the guest
+//     fault tolerant. Their output waits like any other.
 package core

@@ -49,10 +49,12 @@ type (
 
 	// Captured is told in the pause, before the vCPUs go on. Complete: with this epoch the replica
 	// will have been sent the whole memory, state and disks. Final: it was captured for Finish.
+	// NoMemory: Complete is only about the disks.
 	Captured struct {
 		Epoch    pact.Epoch
 		Complete bool
 		Final    bool
+		NoMemory bool
 	}
 
 	// Acked says that the replica holds the epoch and all earlier ones of the stream.
@@ -82,6 +84,12 @@ type (
 
 	// Shed says that the guest is to go on without its replica, which lives and can't keep up.
 	Shed struct{ Why string }
+
+	// MirrorWanted says whether the replica should hold only the disks.
+	MirrorWanted struct {
+		On  bool
+		Why string
+	}
 
 	// SwitchoverOrdered is the operator's wish; SwitchoverExpired gives it up.
 	SwitchoverOrdered struct{}
@@ -146,6 +154,7 @@ func (PagesLost) event()         {}
 func (Word) event()              {}
 func (OwnGap) event()            {}
 func (MarkerDurable) event()     {}
+func (MirrorWanted) event()      {}
 func (Shed) event()              {}
 func (SwitchoverOrdered) event() {}
 func (SwitchoverExpired) event() {}

@@ -42,6 +42,8 @@ func (c *Core) Mode() string {
 		return "switching"
 	case c.a.Mode == pact.Protected && c.stream.state == streamDown:
 		return "deciding"
+	case c.a.Mirrored:
+		return link.ModeMirrored
 	case c.a.Mode == pact.Protected:
 		return "protected"
 	case c.stream.state == streamUp:
@@ -82,6 +84,9 @@ func (c *Core) Facts() (all []link.Fact) {
 		all = append(all, link.Fact{Kind: link.FactDoubt, Text: fmt.Sprintf("a peer reports term %d", c.heard)})
 	case c.gap:
 		all = append(all, link.Fact{Kind: link.FactDoubt, Text: "this process was stalled for the detection time"})
+	}
+	if c.mirror.switchover {
+		all = append(all, link.Fact{Kind: link.FactSwitchover, Host: c.a.Replica.Host})
 	}
 	if c.asked.goSolo {
 		f := link.Fact{Kind: link.FactLeaving, Host: c.entitled().Host}

@@ -26,6 +26,7 @@ type image struct {
 	since    pact.Term  // the term in which its stream began
 	acked    pact.Epoch // the newest acknowledged epoch, 0 none
 	complete bool       // that epoch was whole: memory, state and disk
+	noMemory bool       // but for the memory and the state
 	final    bool       // that epoch was the last one of a switchover, under the present term
 	lost     bool       // pages of the memory can't be read, and the primary has not sent them again yet
 	run      run        // from the epoch acked; zero: none
@@ -59,6 +60,9 @@ type Core struct {
 	kept   *Staged       // an epoch that is held back
 	ask    *pact.Command // Promote or Confirm without an outcome
 	asks   int           // numbers the IDs
+
+	suspicion string // why a mirror will ask for the guest when the primary's head start is over
+	mayBoot   bool   // the start order allows a restart
 
 	runs    RunID // the newest
 	running RunID // that has not been told to halt; 0: none
@@ -131,6 +135,8 @@ func (c *Core) step(e Event) []Action {
 		return c.gap()
 	case Activated:
 		return c.activated()
+	case MayBoot:
+		return c.allowBoot()
 	case Abandon:
 		if c.state == Primary || c.state == Activating {
 			return []Action{Note{Kind: "not-abandoned", Text: "the guest runs here"}}

@@ -18,6 +18,7 @@
 //     the primary has sent them again. The acknowledgement of the next whole epoch covers the earlier ones.
 //   - In lockstep the guest runs here too, unheard by the world, from the newest acknowledged epoch. The primary is told what such a run sends only while
 //     an epoch would be acknowledged. From the first word on a takeover goes on from the run, or not at all, until the next epoch is committed.
+//   - A mirror restarts the guest from the disks of the newest acknowledged epoch. An image without complete memory never runs.
 //   - Nothing else runs before the assignment that names this process as primary has been applied to its
 //     own Raft log. A process that was frozen and has had no answer since asks once more (Confirm).
 //   - Streams come from the assignment's primary at the assignment's term, or not at all.

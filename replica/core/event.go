@@ -40,13 +40,14 @@ type (
 
 	// Staged: an epoch is here, whole and verified, and the disk journal has reserved its space.
 	Staged struct {
-		Conn    Conn
-		Epoch   pact.Epoch
-		Term    pact.Term // term in which the primary captured it
-		Syncing bool      // the image isn't complete with it
-		Final   bool      // it is the last epoch before a switchover
-		Lost    bool      // pages of the memory are of no use, and stay so with it
-		Run     bool      // the primary asks for a run from it
+		Conn     Conn
+		Epoch    pact.Epoch
+		Term     pact.Term // term in which the primary captured it
+		Syncing  bool      // the image isn't complete with it
+		Final    bool      // it is the last epoch before a switchover
+		Lost     bool      // pages of the memory are of no use, and stay so with it
+		NoMemory bool      // the image has complete disks with it, but not complete memory
+		Run      bool      // the primary asks for a run from it
 	}
 
 	// Spoke: a run has sent frames, which the primary has not been told of.
@@ -79,6 +80,9 @@ type (
 	// primary's side decides; it holds all output until the marker of its term is durable.
 	Activated struct{}
 
+	// MayBoot: the guests that this one starts after are up.
+	MayBoot struct{}
+
 	// Abandon: this copy is not wanted any more. It does not end a guest that runs here.
 	Abandon struct{}
 
@@ -101,6 +105,7 @@ func (HeardTerm) event() {}
 func (Gap) event()       {}
 func (Activated) event() {}
 func (Failed) event()    {}
+func (MayBoot) event()   {}
 func (Abandon) event()   {}
 
 // Action is what the driver has to do, in the order given.
@@ -178,8 +183,8 @@ type (
 	AskLater struct{}
 
 	// Arm starts the silence detector afresh. FirstContact: no stream is there yet, the new
-	// primary has to open one first.
-	Arm struct{ FirstContact bool }
+	// primary has to open one first. HeadStart: a mirror has lost its stream, and the primary gets time to go solo.
+	Arm struct{ FirstContact, HeadStart bool }
 
 	// Disarm stops it.
 	Disarm struct{}
@@ -189,11 +194,13 @@ type (
 
 	// Activate makes the image run: journal durable and applied, state loaded, clock advanced, vCPUs
 	// started; held frames and announcements only once the marker (Assignment.Term, From) is durable.
-	// First all that Run has done since From becomes part of the image, unless that is 0. Answer: Activated or Failed.
+	// First all that Run has done since From becomes part of the image, unless that is 0. With Restart only the image's disks count, and the
+	// guest boots. Answer: Activated or Failed.
 	Activate struct {
 		Assignment pact.Assignment
 		From       pact.Epoch
 		Run        RunID
+		Restart    bool
 	}
 
 	// TakeReplica: this process was the primary until a switchover; its stopped machine is the

@@ -25,6 +25,9 @@ func (c *Core) applied(a pact.Assignment) []Action {
 	}
 	if raised {
 		c.img.final = false
+		if c.suspicion != "" {
+			c.first, c.suspicion = false, ""
+		}
 		if c.ask != nil && c.ask.Term < a.Term {
 			c.ask = nil // settled, one way or the other
 		}
@@ -55,7 +58,7 @@ func (c *Core) blocksStart() bool {
 
 func (c *Core) appliedStopped() []Action {
 	switch {
-	case c.a.Suspended.Writes(c.self) && (c.begun || c.img.complete && !c.img.lost):
+	case c.a.Suspended.Writes(c.self) && (c.begun || c.HoldsMemory() && !c.img.lost):
 		out := c.end(EndDone, fmt.Sprintf("the guest is suspended in term %d", c.a.Term))
 		return slices.Insert(out, len(out)-1, Action(Save{Term: c.a.Term})) // behind the stream's end, before that of the process
 	case c.state == Primary || c.state == Activating:
@@ -91,8 +94,8 @@ func (c *Core) appliedPrimary() []Action {
 		return c.end(EndDiscarded, fmt.Sprintf("term %d starts the guest from its disks, this process holds an image", c.a.Term))
 	case !c.img.complete:
 		return c.end(EndDiscarded, fmt.Sprintf("term %d gives it the guest, its image is incomplete", c.a.Term))
-	case c.img.useless() != "":
-		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest: %s", c.a.Term, c.img.useless()))
+	case c.useless() != "":
+		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest: %s", c.a.Term, c.useless()))
 	case c.img.acked < c.a.Base:
 		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest as of epoch %d, its image is at %d", c.a.Term, c.a.Base, c.img.acked))
 	}
@@ -108,6 +111,9 @@ func (c *Core) begin() []Action {
 	if c.heard > c.a.Term {
 		return []Action{Note{Kind: "not-begun", Text: fmt.Sprintf("term %d exists, this host's log is at %d", c.heard, c.a.Term)}}
 	}
+	if c.AwaitsBoot() {
+		return nil
+	}
 	if c.frozen {
 		c.ask = c.command(pact.Confirm)
 		c.ask.Reason = "was frozen before it could begin"
@@ -117,7 +123,7 @@ func (c *Core) begin() []Action {
 	if !c.img.touched {
 		return []Action{ColdStart{Assignment: c.a}}
 	}
-	return []Action{Activate{Assignment: c.a, From: c.img.acked, Run: c.img.binding()}}
+	return []Action{Activate{Assignment: c.a, From: c.img.acked, Run: c.img.binding(), Restart: c.a.Restarts()}}
 }
 
 // appliedReplica: protected, and this process may take over.
@@ -131,6 +137,9 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		c.img = image{touched: true, from: c.a.Primary, since: c.a.BaseTerm, acked: c.a.Base, complete: true}
 		c.begun, c.first = false, true
 		return []Action{TakeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
+	}
+	if c.suspicion != "" && c.a.IsGone(c.a.Primary) {
+		return c.endHeadStart()
 	}
 	if !raised {
 		return nil
@@ -147,7 +156,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		}
 		return append(out, c.release()...)
 	}
-	return c.promote("the stream had ended before the entry was applied")
+	return c.suspect("the stream had ended before the entry was applied")
 }
 
 // appliedOther: somebody else's guest, and this process has no right to it.

@@ -16,7 +16,7 @@ type run struct {
 // beginRun takes the place of the last run once an epoch is committed, and returns the next one if there is to be one.
 func (c *Core) beginRun(e Staged) RunID {
 	c.img.run = run{}
-	if e.Run && c.state == Replica && c.img.complete && !c.img.lost && !c.img.final {
+	if e.Run && c.state == Replica && c.HoldsMemory() && !c.img.lost && !c.img.final {
 		c.runs++
 		c.img.run, c.running = run{id: c.runs, conn: e.Conn}, c.runs
 	}
@@ -60,6 +60,8 @@ func (c *Core) runFailed(e RunFailed) []Action {
 // useless says why the guest can't go on from what this process holds, until the next epoch; "": it can.
 func (i *image) useless() string {
 	switch {
+	case i.noMemory:
+		return "it holds the disks and no memory"
 	case i.lost:
 		return lostPages
 	case i.run.spoke && i.run.failed:
@@ -70,7 +72,7 @@ func (i *image) useless() string {
 
 // withdraw ends a process that has asked for the guest, or has got it, and can't go on with it.
 func (c *Core) withdraw() []Action {
-	switch why := c.img.useless(); {
+	switch why := c.useless(); {
 	case why == "":
 	case c.state == Promoting:
 		return c.end(EndDiscarded, why) // it must not run, even if the promotion is committed

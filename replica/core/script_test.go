@@ -211,7 +211,7 @@ func describe(a Action) string {
 		return fmt.Sprintf("TakeReplica term=%d base=%d", a.Assignment.Term, a.Base)
 	}
 	s := fmt.Sprintf("%+v", a)
-	return strings.TrimSpace(name + " " + strings.TrimSuffix(strings.Trim(s, "{}"), " Run:0"))
+	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " HeadStart:false", "", " Restart:false", "").Replace(strings.Trim(s, "{}")))
 }
 
 func short(p pact.Party) string { return fmt.Sprintf("%s/%d", p.Host, p.Incarnation) }

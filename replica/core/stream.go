@@ -75,7 +75,7 @@ func (c *Core) prepared(e Prepared) []Action {
 
 // welcome accepts the stream c.in.
 func (c *Core) welcome() []Action {
-	c.in.welcomed, c.first = true, false
+	c.in.welcomed, c.first, c.suspicion = true, false, ""
 	if c.state == Waiting {
 		c.state = Syncing
 	}
@@ -121,7 +121,7 @@ func (c *Core) staged(e Staged) []Action {
 func (c *Core) commit(e Staged) []Action {
 	// A final epoch that a resumed stream brings from an older term is not final any more.
 	c.img.acked, c.img.complete, c.img.final = e.Epoch, !e.Syncing, e.Final && e.Term == c.a.Term
-	c.img.lost = e.Lost
+	c.img.lost, c.img.noMemory = e.Lost, e.NoMemory
 	run := c.beginRun(e)
 	if e.Lost {
 		return []Action{Take{Conn: e.Conn, Epoch: e.Epoch}}
@@ -174,7 +174,7 @@ func (c *Core) lost(e Lost) []Action {
 			c.first = true
 			return append(out, Arm{FirstContact: true}, Note{Kind: "stream-lost", Text: e.Why})
 		}
-		return append(out, c.promote("the stream ended: "+e.Why)...)
+		return append(out, c.suspect("the stream ended: "+e.Why)...)
 	}
 	return out
 }
@@ -187,18 +187,21 @@ func (c *Core) silent() []Action {
 		c.state = Waiting
 		return append(out, Disarm{}, Note{Kind: "stream-lost", Text: "silence"})
 	case Replica:
+		if c.suspicion != "" {
+			return c.endHeadStart()
+		}
 		if c.first {
 			c.first = false
 			return c.promote("the primary did not open a stream")
 		}
-		return c.promote("silence on the stream")
+		return c.suspect("silence on the stream")
 	}
 	return nil
 }
 
 // promote asks Raft for the guest. From here on nothing is acknowledged.
 func (c *Core) promote(why string) []Action {
-	if no := c.img.useless(); no != "" {
+	if no := c.useless(); no != "" {
 		return c.end(EndDiscarded, why+"; "+no)
 	}
 	if no := c.entitled(); no != "" {

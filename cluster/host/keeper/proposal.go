@@ -114,7 +114,8 @@ func mayAsk(p *process.Process, c pact.Command) string {
 		return "it is not authorized to propose that"
 	}
 	switch c.Kind {
-	case pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Confirm, pact.SetClock, pact.Plug:
+	case pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Confirm, pact.SetClock, pact.Plug,
+		pact.DropMemory, pact.ProtectMemory:
 		return ""
 	}
 	return fmt.Sprintf("a process may not propose %q", c.Kind)

@@ -38,6 +38,8 @@ type Survivor struct {
 	Digest string     `json:"digest"` // of the stream up to that epoch
 	// Ran says that it had run the guest from that epoch in lockstep, and went on from where it had come.
 	Ran bool `json:"ran,omitempty"`
+	// Restarted says that it was a mirror, and booted the guest from its disks as of that epoch.
+	Restarted bool `json:"restarted,omitempty"`
 
 	// The phases of the gap, on one monotonic clock. nil: that one was not measured.
 	DetectUS   *int64 `json:"detect_us,omitempty"`

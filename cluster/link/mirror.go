@@ -1,0 +1,19 @@
+package link
+
+const (
+	// Mirrors is in Hello.Follows of a process that supports mirror mode. Version 0.3.0 does not.
+	Mirrors = "mirror"
+	// ModeMirrored is the Status.Mode of both processes while the replica holds only the disks.
+	ModeMirrored = "mirrored"
+	// OrderBoot answers FactAwaitsBoot.
+	OrderBoot = "boot"
+)
+
+// The kinds of Fact in mirror mode.
+const (
+	FactMemoryCopy = "memory-copy" // the memory is being copied to the mirror; see SyncDone and SyncTotal
+	FactSwitchover = "switchover"  // a switchover waits for that copy
+	FactFallback   = "fallback"    // the guest is mirrored because its replica was too slow; Until is the next attempt
+	FactNoMirror   = "no-mirror"   // the replica's process is too old for mirror mode
+	FactAwaitsBoot = "awaits-boot" // the guest has failed over to this mirror, and waits for the guests that it starts after
+)

@@ -1,0 +1,63 @@
+package pact
+
+import "fmt"
+
+// FaultTolerant reports that a failover would keep the guest's memory and connections.
+func (a Assignment) FaultTolerant() bool { return a.Mode == Protected && !a.Mirrored }
+
+// Restarts reports that the primary got the guest by a failover to a mirror, and so boots it from its disks.
+func (a Assignment) Restarts() bool { return a.Restarted != 0 && a.Restarted == a.Tenure }
+
+// dropMemory reduces a fault-tolerant guest's replica to a mirror.
+func dropMemory(a *Assignment, cmd Command) string {
+	if r := protectedBy(a, cmd); r != "" {
+		return r
+	}
+	if a.Mirrored {
+		return "the guest is already mirrored"
+	}
+	a.Term++
+	a.Mirrored = true
+	return ""
+}
+
+// protectMemory makes a mirrored guest fault tolerant. The replica's memory is complete from the command's epoch on.
+func protectMemory(a *Assignment, cmd Command) string {
+	if r := protectedBy(a, cmd); r != "" {
+		return r
+	}
+	if !a.Mirrored {
+		return "the guest is not mirrored"
+	}
+	a.Term++
+	a.Mirrored, a.Base, a.BaseTerm = false, cmd.Epoch, cmd.Term
+	return ""
+}
+
+// failOver makes the replica the primary.
+func failOver(a *Assignment) {
+	install(a, a.Replica)
+	if a.Mirrored {
+		a.Restarted = a.Tenure
+	}
+	a.Mode, a.Replica = Solo, Party{}
+}
+
+// CheckSlow says what is wrong with a Spec's DropReplicaMS and MirrorAfterMS.
+func CheckSlow(dropMS, mirrorMS uint32) error {
+	switch {
+	case mirrorMS != 0 && mirrorMS < 1000:
+		return fmt.Errorf("mirror_after_ms = %d: at least 1000, or 0 for a guest that never falls back to a mirror", mirrorMS)
+	case mirrorMS != 0 && dropMS != 0:
+		return fmt.Errorf("drop_replica_ms = %d and mirror_after_ms = %d: set only one of them", dropMS, mirrorMS)
+	}
+	return CheckDrop(dropMS)
+}
+
+func setSlow(a *Assignment, cmd Command) string {
+	if err := CheckSlow(cmd.DropReplicaMS, cmd.MirrorAfterMS); err != nil {
+		return err.Error()
+	}
+	a.Spec.DropReplicaMS, a.Spec.MirrorAfterMS = cmd.DropReplicaMS, cmd.MirrorAfterMS
+	return ""
+}

@@ -1,0 +1,45 @@
+package core
+
+// suspect handles the loss of the primary's stream.
+//
+// If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
+// reboot. So a mirror closes the stream, which the primary notices, and gives it time to go solo. Safety does not depend on that wait.
+func (c *Core) suspect(why string) []Action {
+	if !c.a.Mirrored || c.a.IsGone(c.a.Primary) {
+		return c.promote(why)
+	}
+	c.first, c.suspicion = true, why
+	return append(c.dropStream(why), Arm{HeadStart: true})
+}
+
+// endHeadStart asks for the guest after the primary has had its time, or is known to be gone.
+func (c *Core) endHeadStart() []Action {
+	why := c.suspicion
+	c.first, c.suspicion = false, ""
+	return c.promote(why)
+}
+
+// useless says why this process can't take the guest over until the next epoch; "": it can. A restart needs no memory.
+func (c *Core) useless() string {
+	i := c.img
+	if c.a.Mirrored || c.a.Primary == c.self && c.a.Restarts() {
+		i.lost, i.noMemory = false, false
+	}
+	return i.useless()
+}
+
+// AwaitsBoot reports that a restart waits for MayBoot.
+func (c *Core) AwaitsBoot() bool {
+	return c.state == Activating && !c.begun && c.a.Restarts() && len(c.a.Spec.StartAfter) > 0 && !c.mayBoot
+}
+
+func (c *Core) allowBoot() []Action {
+	if !c.AwaitsBoot() {
+		return nil
+	}
+	c.mayBoot = true
+	return c.begin()
+}
+
+// HoldsMemory reports that the image's memory is complete as of the newest acknowledged epoch.
+func (c *Core) HoldsMemory() bool { return c.img.complete && !c.img.noMemory }
