@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
@@ -79,8 +80,11 @@ func (p *forkProcess) run(origin *os.File) error {
 	if p.state.Confinement, err = shutIn(p.cfg.Process, zap.NewNop()); err != nil {
 		return err
 	}
-	p.state.Epoch = f.Epoch
+	p.state.Epoch, p.state.Boots = f.Epoch, f.DisksOnly
 	p.told <- p.state
+	if f.DisksOnly {
+		return p.boot(f, m)
+	}
 	ram := m.RAM().Bytes()
 	err = f.CopyMemory(ram, func(done int64) {
 		if percent := int(done * 100 / int64(len(ram))); percent != p.state.Copied {
@@ -113,6 +117,24 @@ func (p *forkProcess) run(origin *os.File) error {
 		tell(p.replay.run(p.cfg.Limits.Compare, f.Passages(), m.Offer, tell))
 		return errors.New("the comparison is over")
 	}
+	<-f.Done()
+	return f.Err()
+}
+
+// boot is the rest of run for the fork of a mirror.
+func (p *forkProcess) boot(f *fork.Fork, m *vmm.Machine) error {
+	if p.replay != nil {
+		return errors.New("the guest is mirrored, and a copy that boots has none of its connections: run the drill without comparing replies")
+	}
+	err := m.Boot()
+	if err == nil {
+		err = m.Start()
+	}
+	if err != nil && f.Err() == nil {
+		return brokenError{fmt.Errorf("the mirror does not boot: %w", err)}
+	}
+	p.state.Runs = err == nil
+	p.told <- p.state
 	<-f.Done()
 	return f.Err()
 }
@@ -154,6 +176,7 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 		return nil, err
 	}
 	wire := &forkWire{}
+	c.ClockOffset = clockOffset(cfg.Spec, time.Now())
 	c.Output, c.Drive = wire, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
 	if p.cfg.Limits.Compare > 0 { // its taps stay switched off
 		p.replay = newReplay()

@@ -176,12 +176,12 @@ func (p *process) openRoles() {
 		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, Events: p.events,
 		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a pact.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
-			if a.BaseTerm == 0 { // otherwise the clock goes on from a saved state
+			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock goes on from a saved state
 				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
 			}
 		},
 		Engine: lockstep.Config{
-			Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid,
+			Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, SlotState: p.machine.SlotState,
 			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, OneProcessor: runtime.NumCPU() == 1,
 		},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,

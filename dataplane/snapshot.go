@@ -91,6 +91,9 @@ func (s *snapshot) Freeze() (err error) {
 	if s.Fork, err = fork.Open(s.conn, 0); err != nil {
 		return err
 	}
+	if s.DisksOnly {
+		return errors.New("the guest is mirrored, so this host has no copy of its memory: snapshot only the disks")
+	}
 	s.header.State, s.header.Stood = s.State, time.Now().Add(s.Arrived-fencing.Boot())
 	return s.memory.Moment(pause)
 }

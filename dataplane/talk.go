@@ -40,7 +40,7 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory)
+	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot)
 }
 
 // take handles a message of the daemon's.
@@ -71,6 +71,8 @@ func (p *process) take(m link.Message) {
 		p.orderAhead(m.Order.Ahead)
 	case m.Order != nil && m.Order.Kind == link.OrderAnnounce:
 		p.roles.AnnounceAgain()
+	case m.Order != nil && m.Order.Kind == link.OrderBoot: // the failover is in the Raft log
+		p.roles.Side().Step(core.MayBoot{})
 	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
 		p.refreshTracking()
 	case m.Order != nil && m.Order.Kind == link.OrderThaw: // what it belongs to is in the event log
@@ -213,7 +215,7 @@ func (p *process) tell(ctx context.Context) {
 		if last.news(s) || changed {
 			p.control.say(link.Message{Status: &s})
 		}
-		if s.Mode == string(pact.Protected) && s.Mode != mode {
+		if (s.Mode == string(pact.Protected) || s.Mode == link.ModeMirrored) && s.Mode != mode {
 			time.AfterFunc(leftoversAfter, debug.FreeOSMemory)
 		}
 		mode = s.Mode
@@ -284,6 +286,9 @@ func (p *process) status() link.Status {
 		s.Role, s.Mode = link.RoleReplica, "syncing"
 	case core.Replica:
 		s.Role, s.Mode = link.RoleReplica, "protected"
+		if a.Mirrored {
+			s.Mode = link.ModeMirrored
+		}
 	case core.Promoting:
 		s.Role, s.Mode = link.RoleReplica, "deciding"
 	case core.Activating:

@@ -59,6 +59,8 @@ func (a *agreement) whyNot() string {
 	switch {
 	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != pact.Protected || peer.Party != s.party:
 		return "the guest has no replica just now"
+	case a.e.core.Mirrored():
+		return "the replica holds only the disks"
 	case peer.Crowded:
 		return peer.Party.Host + " needs its CPUs for its own guests"
 	case !peer.Runs:

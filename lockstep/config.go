@@ -115,7 +115,9 @@ type Config struct {
 	// MACs are the addresses that the guest's network cards have now, for announcements. It must not wait
 	// for a pause. Nil announces nothing.
 	MACs func() []net.HardwareAddr
-	Log  *zap.Logger
+	// SlotState is the state that epochs without memory carry (vmm.Machine.SlotState). It must not block. It may be nil.
+	SlotState func() []byte
+	Log       *zap.Logger
 	// OneProcessor says that this host has no second one: what the guest's clients do here, and what it does itself, waits for the Engine.
 	OneProcessor bool
 

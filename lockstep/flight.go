@@ -14,7 +14,8 @@ import (
 // epoch is one that was captured.
 type epoch struct {
 	checkpoint.Epoch
-	capture   *vmm.Capture
+	capture   *vmm.Capture           // nil: it carries only disk writes
+	source    *fill.Fill             // of copied
 	copied    fill.Batch             // what a synchronization has copied beside the guest, in Background
 	sums      *checkpoint.PageSums   // follow the epoch, for the replica to compare; may be nil
 	looks     []checkpoint.DiskWrite // pieces of disks of which sums follow the epoch
@@ -61,7 +62,11 @@ func (f *flight) patches() *checkpoint.Patches {
 }
 
 // giveBack returns memory whose content has no use any more.
-func (f *flight) giveBack(c *vmm.Capture) { f.free = append(f.free, c) }
+func (f *flight) giveBack(c *vmm.Capture) {
+	if c != nil {
+		f.free = append(f.free, c)
+	}
+}
 
 func (f *flight) add(ep *epoch) { f.epochs = append(f.epochs, ep) }
 
@@ -113,6 +118,9 @@ func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.fre
 func (t *twin) provide() {
 	t.e.mu.Lock()
 	missing := t.flight.missing(t.cfg.InFlight)
+	if !t.e.core.NeedsMemory() {
+		missing = 0
+	}
 	t.e.mu.Unlock()
 	pages := min(t.cfg.DirtyBudget, t.cfg.Machine.RAM().Pages())
 	for n := range missing {

@@ -88,7 +88,7 @@ func (t *twin) watchStream(s *stream, now time.Duration) {
 		t.move(s, now, fmt.Sprintf("silent for %v, and the replica is heard over another link", now-s.lastHeard))
 	case stuck && s.links.Elsewhere(now, delivered):
 		t.move(s, now, errStuck.Error())
-	case s.links.Back(now) && t.e.core.Mode() == "protected" && len(t.flight.epochs) == 0 && !t.calling:
+	case s.links.Back(now) && t.e.core.Steady() && t.e.memory.copy == nil && len(t.flight.epochs) == 0 && !t.calling:
 		t.calling = true
 		peer := t.calls.Peer()
 		t.e.wg.Go(func() { t.goBack(s, peer) })

@@ -27,6 +27,7 @@ func (e *Engine) Assigned(a pact.Assignment) {
 		e.agree.assigned(a.Spec)
 	}
 	e.step(core.Assigned{Assignment: a})
+	e.memory.decide(e.cfg.Now())
 }
 
 // Answered brings what became of a proposal.
@@ -59,7 +60,7 @@ func (e *Engine) EndEpoch() {
 	e.mu.Lock()
 	sealed, from := e.sealed, e.core.Captured()
 	for {
-		if e.twin.live() == nil || !e.twin.logging || e.over || e.epochs.Ordered() != epochs.Run || e.core.Captured() > from {
+		if e.twin.live() == nil || e.over || e.epochs.Ordered() != epochs.Run || e.core.Captured() > from {
 			e.mu.Unlock()
 			return
 		}
@@ -94,14 +95,7 @@ func (e *Engine) CallAhead(ctx context.Context) (net.Conn, pact.Party, error) {
 }
 
 // Switchover asks for the roles to be exchanged.
-func (e *Engine) Switchover() {
-	e.mu.Lock()
-	e.step(core.SwitchoverOrdered{})
-	if e.switchedAt == 0 && e.core.Switching() {
-		e.switchedAt = e.cfg.Now()
-	}
-	e.unlock()
-}
+func (e *Engine) Switchover() { e.feed(core.SwitchoverOrdered{}) }
 
 // SetPeer says where the would-be replica listens; a zero Party: there is none.
 func (e *Engine) SetPeer(p link.Peer) {

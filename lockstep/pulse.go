@@ -65,15 +65,20 @@ func (e *Engine) tick() {
 		}
 	}
 	e.twin.tick(now)
+	e.memory.tick(now)
 	e.agree.tick(now)
 }
 
 // measure tells the policy of epochs how much the guest has dirtied.
 func (e *Engine) measure() {
 	e.mu.Lock()
-	due := e.twin.logging && e.twin.live() != nil && !e.epochs.Standing() && !e.over
+	due, disksOnly := e.twin.live() != nil && !e.epochs.Standing() && !e.over, e.memory.off
+	if due && disksOnly {
+		e.epochs.Measured(e.epochFacts(), 0, e.cfg.Now())
+		e.kick()
+	}
 	e.mu.Unlock()
-	if !due {
+	if !due || disksOnly {
 		return
 	}
 	dirty, err := e.cfg.Machine.DirtyCount()

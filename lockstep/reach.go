@@ -81,5 +81,5 @@ func (e *Engine) facts() []link.Fact {
 	if e.waits() {
 		all = append(all, link.Fact{Kind: link.FactCatchUp, Host: e.twin.reach.joined.Host})
 	}
-	return all
+	return append(all, e.memory.facts(now)...)
 }

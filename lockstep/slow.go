@@ -33,18 +33,24 @@ type slowness struct {
 	dropped time.Duration // when it last was
 	why     string        // it is left alone
 	host    string        // of the last replica
+
+	mirrorAfter time.Duration // the alternative to limit: the guest falls back to a mirror
+	mirrorUntil time.Duration // when that ends
 }
 
 // meet ends the rest where the replica is another host's from now on: that one has not been slow.
 func (s *slowness) meet(host string) {
 	if host != "" && host != s.host {
-		s.host, s.until = host, 0
+		s.host, s.until, s.mirrorUntil = host, 0, 0
 	}
 }
 
 // bear takes over what the guest's operator has said of a slow replica last.
 func (s *slowness) bear(spec pact.Spec) {
 	s.limit = time.Duration(spec.DropReplicaMS) * time.Millisecond
+	if s.mirrorAfter = time.Duration(spec.MirrorAfterMS) * time.Millisecond; s.mirrorAfter == 0 {
+		s.mirrorUntil = 0
+	}
 }
 
 // resting says why no replica is called for now; empty: one may be.
@@ -68,18 +74,33 @@ func (s *slowness) count(now time.Duration, waits bool) time.Duration {
 }
 
 // drop leaves the replica alone for a while.
-func (s *slowness) drop(now time.Duration) {
+func (s *slowness) drop(now time.Duration) { s.until, s.why = s.backOff(now), tooSlow }
+
+// backOff returns when a slow replica is tried again.
+func (s *slowness) backOff(now time.Duration) time.Duration {
 	s.rest = min(max(2*s.rest, restMin), restMax)
 	if now-s.dropped > restMax+s.rest {
 		s.rest = restMin
 	}
-	s.waited, s.dropped, s.until, s.why = 0, now, now+s.rest, tooSlow
+	s.waited, s.dropped = 0, now
+	return now + s.rest
+}
+
+// fallBack makes the replica a mirror for a while, if the guest's policy says so.
+func (t *twin) fallBack(now time.Duration) {
+	if t.slow.mirrorAfter != 0 && !t.e.memory.off && now >= t.slow.mirrorUntil {
+		t.slow.mirrorUntil = t.slow.backOff(now)
+	}
 }
 
 // bearSlowness has the guest go on without a replica that it has waited for long enough, and reports that it does.
 func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 	waits := t.e.waits() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
 	waited := t.slow.count(now, waits)
+	if t.slow.mirrorAfter != 0 && waited >= t.slow.mirrorAfter {
+		t.fallBack(now)
+		t.slow.waited = 0
+	}
 	if t.slow.limit == 0 || waited < t.slow.limit {
 		return false
 	}
@@ -91,7 +112,7 @@ func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 		t.lose(s)
 		return true
 	}
-	if t.e.core.Mode() != "protected" {
+	if !t.e.core.Steady() {
 		return false
 	}
 	t.slow.drop(now)
@@ -113,7 +134,7 @@ func (t *twin) endRest(now time.Duration) {
 func (e *Engine) Release() {
 	e.mu.Lock()
 	defer e.unlock()
-	if e.core.Mode() != "protected" {
+	if !e.core.Steady() {
 		return
 	}
 	e.twin.slow.until, e.twin.slow.why = e.cfg.Now()+releaseRest, "the replica was released"

@@ -19,7 +19,7 @@ const (
 type Image struct {
 	Epoch  pact.Epoch
 	Digest checkpoint.Digest
-	State  []byte // for Machine.LoadState
+	State  []byte // for Machine.LoadState; nil: the memory is not complete
 	// Arrived is when the epoch arrived, on the clock of Config.Clock.
 	Arrived time.Duration
 	// Decided is when it was decided that the image runs, on the same clock. A process that has not run
@@ -35,6 +35,7 @@ type Image struct {
 	Received []checkpoint.Frame
 
 	lost                       []uint32 // pages of the memory that are of no use
+	disksOnly                  bool     // the epoch had only disk writes
 	resendBytes, receivedBytes int
 	// missing is the newest epoch of which Received may lack frames.
 	missing pact.Epoch
@@ -43,7 +44,10 @@ type Image struct {
 // advance makes s the epoch of the image.
 func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	i.Epoch, i.Digest, i.State, i.Arrived = s.Number, s.Digest, s.State, now
-	i.lost = s.Lost
+	i.lost, i.disksOnly = s.Lost, s.Flags&checkpoint.FlagDisksOnly != 0
+	if s.Flags.NoMemory() {
+		i.State = nil
+	}
 	i.Hold(s.Frames)
 	drop := 0
 	for drop < len(i.Resend) && (i.Resend[drop].Epoch+resendEpochs <= i.Epoch || i.resendBytes > resendBytes) {

@@ -21,7 +21,7 @@ var errUnreadable = errors.New("the memory is damaged")
 // answer names, except those that are known to be lost.
 func (x *session) copies(m *checkpoint.PagesWanted) error {
 	s := x.s
-	_, _, whole := s.State()
+	whole := s.holdsMemory()
 	lost := x.reader.Lost()
 	for _, p := range m.Pages {
 		if int(p) >= s.cfg.RAM.Pages() {
@@ -127,7 +127,7 @@ func (x *session) askAgain() error {
 // compare compares pages of the image with the primary's sums, which hold for one epoch only.
 func (x *session) compare(m *checkpoint.PageSums) error {
 	s := x.s
-	if _, _, whole := s.State(); !whole || s.image.Epoch != m.Epoch {
+	if !s.holdsMemory() || s.image.Epoch != m.Epoch {
 		return nil
 	}
 	var differ []uint32

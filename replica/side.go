@@ -51,7 +51,7 @@ type Handler interface {
 	Log(kind, text string) error
 	// ColdStart boots the guest. Afterwards the primary's side decides. decided is as in Image.
 	ColdStart(a pact.Assignment, decided time.Duration) error
-	// Activate makes the image run. Afterwards the primary's side decides.
+	// Activate makes the image run, or boots the guest from the image's disks if the assignment Restarts it. Afterwards the primary's side decides.
 	Activate(pact.Assignment, *Image) error
 	// TakeReplica stops what is left of the primary that this process was, and returns the image as of
 	// the final epoch.
@@ -111,6 +111,8 @@ type Side struct {
 	fork        atomic.Pointer[fork.Origin] // nil: there is none
 	full        atomic.Pointer[error]       // see Full
 	runs        *run.Runner
+	memory      reclaimer
+	disksOnly   bool          // the memory has been given up; used like image
 	stash       *time.Timer   // calls stashRunWrites
 	saving      chan struct{} // a lock, held while a run's writes are passed to the store
 
@@ -153,7 +155,7 @@ func New(cfg Config) *Side {
 		quit:     make(chan struct{}),
 	}
 	s.idle = sync.NewCond(&s.mu)
-	s.runs = s.newRunner()
+	s.runs, s.memory.ram = s.newRunner(), cfg.RAM
 	s.again = time.AfterFunc(time.Hour, func() { s.Step(core.Again{}) })
 	s.again.Stop()
 	s.stash = time.AfterFunc(time.Hour, s.stashRunWrites)
@@ -263,6 +265,9 @@ func (s *Side) do(a core.Action) {
 		if a.FirstContact {
 			grace = s.cfg.FirstContact
 		}
+		if a.HeadStart {
+			grace = headStart
+		}
 		if s.core.State() == core.Syncing {
 			// Nobody's output waits and nothing could be taken over yet: giving up a busy primary would
 			// only have everything copied again.
@@ -285,6 +290,7 @@ func (s *Side) do(a core.Action) {
 		decided := s.cfg.Clock()
 		s.later(func() {
 			if s.activating() {
+				s.keepMemory()
 				s.started(s.cfg.Handler.ColdStart(a.Assignment, decided))
 			}
 		})
@@ -301,6 +307,10 @@ func (s *Side) do(a core.Action) {
 				return
 			}
 			err := s.takeRun(a.Run)
+			if err == nil && a.Restart {
+				err = s.clearMemory()
+			}
+			s.keepMemory()
 			if err == nil {
 				err = s.cfg.Handler.Activate(a.Assignment, s.image)
 			}

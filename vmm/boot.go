@@ -10,12 +10,17 @@ import (
 )
 
 // Boot loads the kernel and puts the first vCPU at its entry. The others wait for their start-up
-// message. The machine has not run before.
+// message. The memory must be all zero; any earlier state is forgotten.
 func (m *Machine) Boot() error {
 	m.Lock()
 	defer m.Unlock()
 	if err := m.mustBeIdle(); err != nil {
 		return fmt.Errorf("boot: %w", err)
+	}
+	if m.used {
+		if err := m.forgetState(); err != nil {
+			return fmt.Errorf("boot: %w", err)
+		}
 	}
 	if m.cfg.Firmware != nil {
 		// A reset keeps the firmware that is there, as it does on any machine.
@@ -26,7 +31,7 @@ func (m *Machine) Boot() error {
 	if err := m.load(); err != nil {
 		return fmt.Errorf("boot: %w", err)
 	}
-	m.ready = true
+	m.ready, m.used = true, true
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/vmm/pci"
@@ -46,6 +47,8 @@ type plugs struct {
 	wishes  [platform.LastSlot + 1]Wish
 	asked   [platform.LastSlot + 1]time.Time // when the guest was asked last for a device that is wished away
 	booted  bool                             // the guest has got its ACPI tables from this machine
+
+	published atomic.Uint32 // shown, for readers without the lock
 
 	// The state.
 	shown   uint32 // slots whose devices the guest sees
@@ -195,6 +198,22 @@ func Shown(state []byte) (slots uint32) {
 	return 0
 }
 
+// SlotState is a state from which Shown reads the current slots, and which has nothing else. It needs no pause and takes no lock.
+func (m *Machine) SlotState() []byte {
+	shown := m.plugs.published.Load()
+	if shown == 0 {
+		return nil
+	}
+	return platform.AppendState(nil, []platform.Stateful{slotsOnly{&m.plugs, shown}})
+}
+
+type slotsOnly struct {
+	*plugs
+	slots uint32
+}
+
+func (s slotsOnly) SaveState(b []byte) []byte { return binary.LittleEndian.AppendUint32(b, s.slots) }
+
 func (p *plugs) at(slot int) pluggable {
 	if slot < 0 || slot >= len(p.devices) {
 		return nil
@@ -214,6 +233,7 @@ func (p *plugs) show(slot int, on bool) {
 		p.notices.Asked &^= 1 << slot
 		p.asked[slot] = time.Time{}
 	}
+	p.published.Store(p.shown)
 	p.host.Show(slot, on)
 }
 

@@ -155,22 +155,7 @@ func (m *Machine) bootAgain() error {
 	m.Lock()
 	defer m.Unlock()
 	// The end of a stay may have set the devices going.
-	m.suspend()
-	m.powerOnDevices()
-	for gsi := range kvm.IOAPICInputs {
-		if err := m.vm.SetLine(gsi, false); err != nil {
-			return err
-		}
-	}
-	if err := m.resetVCPUs(); err != nil {
-		return err
-	}
-	for i := range m.powerOn.chips {
-		if err := m.vm.SetIRQChipState(&m.powerOn.chips[i]); err != nil {
-			return err
-		}
-	}
-	if err := m.vm.SetPITState(&m.powerOn.pit); err != nil {
+	if err := m.powerOnAll(); err != nil {
 		return err
 	}
 	if err := m.load(); err != nil {
@@ -188,6 +173,39 @@ func (m *Machine) bootAgain() error {
 	m.gate.power, m.gate.told = 0, false
 	m.gate.Unlock()
 	return nil
+}
+
+// powerOnAll brings the device models, the vCPUs and KVM's devices to their power-on state. The device lock is held.
+func (m *Machine) powerOnAll() error {
+	m.suspend()
+	m.powerOnDevices()
+	for gsi := range kvm.IOAPICInputs {
+		if err := m.vm.SetLine(gsi, false); err != nil {
+			return err
+		}
+	}
+	if err := m.resetVCPUs(); err != nil {
+		return err
+	}
+	for i := range m.powerOn.chips {
+		if err := m.vm.SetIRQChipState(&m.powerOn.chips[i]); err != nil {
+			return err
+		}
+	}
+	return m.vm.SetPITState(&m.powerOn.pit)
+}
+
+// forgetState makes a stopped machine that has run, or was loaded, like a new one. Its disks may have changed since, so nothing of the old
+// state is written to them. The device lock is held.
+func (m *Machine) forgetState() error {
+	if f := m.devices.flash; f != nil {
+		f.Forget()
+	}
+	m.clock.loaded, m.clock.advance = false, 0
+	m.gate.Lock()
+	m.gate.power, m.gate.told = 0, false
+	m.gate.Unlock()
+	return m.powerOnAll()
 }
 
 // resetVCPUs brings the vCPUs to their power-on state. Their time stamp counters go on, without what the

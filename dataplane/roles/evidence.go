@@ -33,6 +33,7 @@ func (r *Roles) survived(a pact.Assignment, i *replica.Image) {
 		Process: r.cfg.Self.String(), Term: a.Term, Mode: a.Mode, Cause: r.takeover.ask.Reason,
 		From: r.before.Primary.String(), FromTenure: r.before.Tenure, FromTerm: r.before.Term,
 		Acked: acked, Epoch: i.Epoch, Digest: fmt.Sprintf("%x", i.Digest), Resent: len(i.Resend), Injected: len(i.Received), Ran: i.Ran,
+		Restarted: a.Restarts(),
 	}}
 	if a.Mode == pact.Protected { // nobody has asked: the guest has stood still since its final epoch
 		t.took.heard, t.took.asked = 0, i.Arrived

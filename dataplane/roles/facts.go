@@ -19,6 +19,9 @@ func (r *Roles) Facts() (all []link.Fact) {
 	if c, asks := r.side.Asking(); asks && c.Kind == pact.Promote {
 		all = append(all, link.Fact{Kind: link.FactAsks, Text: c.Reason})
 	}
+	if r.side.AwaitsBoot() {
+		all = append(all, link.Fact{Kind: link.FactAwaitsBoot})
+	}
 	if r.lags() {
 		all = append(all, link.Fact{Kind: link.FactLag, Text: fmt.Sprintf("acknowledged writes take more than %v to reach its disk", lagLimit)})
 	}

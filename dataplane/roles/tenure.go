@@ -17,8 +17,15 @@ func tenureEvent(self pact.Party, from, to pact.Assignment, asked pact.Command) 
 	}
 	stays, protected := to.Primary == self, to.Mode == pact.Protected
 	switch {
-	case stays && protected && (from.Mode != pact.Protected || from.Replica != to.Replica):
-		return audit.Protect, map[string]any{"replica": to.Replica.String(), "epoch": uint64(to.Base)}
+	case stays && protected && (from.Mode != pact.Protected || from.Replica != to.Replica || from.Mirrored != to.Mirrored):
+		detail := map[string]any{"replica": to.Replica.String(), "epoch": uint64(to.Base)}
+		if to.Mirrored {
+			detail["mirrored"] = true
+		}
+		if asked.Kind == pact.DropMemory {
+			detail["reason"] = asked.Reason
+		}
+		return audit.Protect, detail
 	case stays && !protected && from.Mode == pact.Protected:
 		return audit.GoSolo, map[string]any{"without": from.Replica.String(), "reason": asked.Reason}
 	case !stays && !protected && to.Primary == from.Replica && asked.Kind == pact.Surrender:

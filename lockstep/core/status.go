@@ -106,3 +106,9 @@ func (c *Core) Blocked() bool {
 
 // Entitled is the only party that may be entitled to take over, or nobody.
 func (c *Core) Entitled() pact.Party { return c.entitled() }
+
+// Steady reports that the guest is protected or mirrored, and that no failure, stop or switchover is being decided.
+func (c *Core) Steady() bool {
+	mode := c.Mode()
+	return mode == "protected" || mode == link.ModeMirrored
+}

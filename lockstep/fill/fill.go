@@ -43,11 +43,12 @@ type Record interface {
 
 // Config is what a Fill works with.
 type Config struct {
-	Machine Machine
-	Disks   []Disk
-	Record  Record // nil: there is none, and disks are compared as a whole
-	Pages   int    // with content that travel in one epoch
-	Now     func() time.Duration
+	Machine   Machine
+	Disks     []Disk
+	Record    Record // nil: there is none, and disks are compared as a whole
+	Pages     int    // with content that travel in one epoch
+	DisksOnly bool   // the replica is to be a mirror
+	Now       func() time.Duration
 }
 
 // Fill is one synchronization. One goroutine calls Copy and CopyDisks, again and again; captures and the stream's receiver call the rest.
@@ -92,8 +93,10 @@ func (b *Batch) Bytes() int { return len(b.slab) }
 // New begins a synchronization. The machine has just begun its record of written pages anew, and watches no page yet.
 func New(cfg Config) *Fill {
 	f := &Fill{cfg: cfg, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), settled: cfg.Record == nil}
-	f.pages.fill(f.ram.Pages())
-	f.total = f.ram.Size()
+	if !cfg.DisksOnly {
+		f.pages.fill(f.ram.Pages())
+		f.total = f.ram.Size()
+	}
 	for _, d := range cfg.Disks {
 		f.disks = append(f.disks, diskFill{size: d.Size()})
 		f.total += uint64(d.Size())

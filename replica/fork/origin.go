@@ -96,8 +96,16 @@ func (o *Origin) Begin(m Moment, frozen func() error) {
 	if o.traffic != nil {
 		o.traffic.zero = m.Arrived
 	}
+	if m.DisksOnly && !o.Dropped() {
+		o.copied.Store(o.volumes[memoryVolume].now.Size())
+	}
 	o.begun.Store(true)
 	o.moment <- func() (Moment, error) { return m, frozen() }
+}
+
+// ReadsMemory reports that the fork has yet to copy some of the memory of its moment. o may be nil.
+func (o *Origin) ReadsMemory() bool {
+	return o != nil && !o.Dropped() && o.Begun() && o.copied.Load() < o.volumes[memoryVolume].now.Size()
 }
 
 // KeepPages is called before the pages of an epoch are overwritten.

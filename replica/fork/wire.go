@@ -15,6 +15,8 @@ type Moment struct {
 	Arrived time.Duration `json:"arrived"`           // when the epoch did, on the replica's clock
 	Sizes   []int64       `json:"sizes"`             // of the volumes, in bytes
 	Tracked bool          `json:"tracked,omitempty"` // see Origin.Track
+	// DisksOnly says that the replica is a mirror: the fork has no memory and no State.
+	DisksOnly bool `json:"disks_only,omitempty"`
 }
 
 // Volumes are the guest's memory, and behind it the disks in their order.

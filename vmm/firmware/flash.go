@@ -231,6 +231,9 @@ func (f *Flash) erase(at uint32) {
 	f.status |= statusReady
 }
 
+// Forget drops what was programmed and has not reached the file, as a power cut does.
+func (f *Flash) Forget() { f.at, f.bytes, f.unsafe, f.hasCode = 0, f.bytes[:0], false, false }
+
 // flush takes what has been programmed to the file.
 func (f *Flash) flush() {
 	if len(f.bytes) > 0 {

@@ -1,0 +1,114 @@
+package replica
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/replica/core"
+)
+
+const (
+	// headStart is the time that a mirror leaves its primary for a Raft commit, beyond the silence limit after which the primary has noticed
+	// that the stream is lost.
+	headStart = 200 * time.Millisecond
+	// reclaimPages are freed at once, in about a millisecond.
+	reclaimPages = 2048
+)
+
+// reclaimer returns the image's memory to the host when the replica becomes a mirror. That takes seconds for a large guest, so it is done in
+// the background.
+type reclaimer struct {
+	mu      sync.Mutex
+	ram     checkpoint.Base
+	left    int  // the pages before this one may hold data
+	started bool // nothing uses the memory
+}
+
+// keep is called before the memory is written.
+func (r *reclaimer) keep() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.left, r.started = r.ram.Pages(), false
+}
+
+// start gives the memory up.
+func (r *reclaimer) start() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.started = true
+}
+
+// run frees memory until all is zero, keep is called or quit is closed.
+func (r *reclaimer) run(quit <-chan struct{}) error {
+	for {
+		select {
+		case <-quit:
+			return errEnded
+		default:
+		}
+		if more, err := r.step(); err != nil || !more {
+			return err
+		}
+	}
+}
+
+func (r *reclaimer) step() (more bool, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.started || r.left == 0 {
+		return false, nil
+	}
+	from := max(0, r.left-reclaimPages)
+	if err := checkpoint.Discard(r.ram, from, r.left-from); err != nil {
+		return false, fmt.Errorf("free the replica's memory: %w", err)
+	}
+	r.left = from
+	return true, nil
+}
+
+// dropMemory is called after each epoch that carries only disk writes.
+func (x *session) dropMemory() {
+	s := x.s
+	x.missFrames()
+	if s.disksOnly || s.fork.Load().ReadsMemory() {
+		return
+	}
+	s.disksOnly = true
+	x.deaf.Store(true)
+	defer x.deaf.Store(false)
+	if err := s.runs.Drop(); err != nil {
+		s.Step(core.Failed{Err: err.Error()})
+		return
+	}
+	s.memory.start()
+	s.running.Go(func() { s.log.Info("the replica holds only the disks", zap.Error(s.memory.run(s.quit))) })
+}
+
+// keepMemory is called before the image's memory is written.
+func (s *Side) keepMemory() {
+	s.disksOnly = false
+	s.memory.keep()
+}
+
+// clearMemory makes the memory blank for a boot.
+func (s *Side) clearMemory() error {
+	s.memory.start()
+	return s.memory.run(s.quit)
+}
+
+// AwaitsBoot reports that a restart waits for core.MayBoot.
+func (s *Side) AwaitsBoot() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.core.AwaitsBoot()
+}
+
+func (s *Side) holdsMemory() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.core.HoldsMemory()
+}
