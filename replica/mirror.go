@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/replica/core"
 )
 
@@ -98,6 +99,22 @@ func (s *Side) keepMemory() {
 func (s *Side) clearMemory() error {
 	s.memory.start()
 	return s.memory.run(s.quit)
+}
+
+// markEarly writes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
+// here without the lost one.
+func (s *Side) markEarly(tenure pact.Term) {
+	s.waitSessions(0)
+	err := s.adoptRunWrites()
+	if err == nil {
+		err = s.cfg.Store.Flush()
+	}
+	if err == nil {
+		err = s.cfg.Store.WriteMarker(tenure, s.image.Epoch)
+	}
+	if err != nil {
+		s.Step(core.Failed{Err: "mark the mirror's disks as current: " + err.Error()})
+	}
 }
 
 // AwaitsBoot reports that a restart waits for core.MayBoot.

@@ -223,6 +223,10 @@ func (s *Side) step(e core.Event) {
 	}
 	if after := s.core.State(); after != before {
 		s.dropFork(endOfFork(after))
+		if s.core.AwaitsBoot() {
+			a, _ := s.core.Assignment()
+			s.later(func() { s.markEarly(a.Tenure) })
+		}
 		s.log.Info("role", zap.String("from", string(before)), zap.String("to", string(after)))
 	}
 }

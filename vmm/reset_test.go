@@ -431,3 +431,35 @@ func TestLedgerResets(t *testing.T) {
 		}
 	}
 }
+
+// A stopped machine boots like a new one, whether it has run or a state was loaded into it.
+func TestBootForgetsEarlierState(t *testing.T) {
+	ended, states := make(chan platform.PowerEvent, 1), make(chan []byte, 1)
+	m := newMachine(t, Config{MemoryBytes: 16 << 20, CPUs: 2, Kernel: pvhKernel(resetAtOnce(2)),
+		OnPower: func(e platform.PowerEvent) { ended <- e },
+		OnPause: func(p *Pause) bool {
+			state, _ := p.State() // LoadState fails without one
+			states <- state
+			return true
+		}})
+	s := listen(t, m)
+	for _, load := range []bool{false, true, false} {
+		if err := errors.Join(m.RAM().DiscardPages(0, m.RAM().Pages()), m.Boot(), m.Start()); err != nil {
+			t.Fatal(err)
+		}
+		if e := <-ended; e != platform.Reset {
+			t.Fatalf("power event %v", e)
+		}
+		m.RequestPause()
+		state, err := <-states, m.Stop()
+		if load {
+			err = errors.Join(err, m.LoadState(state))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := s.all(); !slices.Equal(got, []uint32{0, 7, 0, 7, 0, 7}) {
+		t.Errorf("three boots have said %v", got)
+	}
+}

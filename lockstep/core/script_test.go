@@ -86,6 +86,10 @@ func runScript(t *testing.T, script string) string {
 				c.Mode(), c.Term(), c.Captured(), c.Acked(), c.Gated(), c.Asking(), c.MayFill(), c.Detail())
 			continue
 		}
+		if f[0] == "memory" {
+			fmt.Fprintf(&out, "    needed %t\n", c.NeedsMemory())
+			continue
+		}
 		ev, err := parseEvent(f)
 		if err != nil {
 			t.Fatalf("line %d: %q: %v", n+1, line, err)
@@ -141,7 +145,7 @@ func (w words) assignment() pact.Assignment {
 	case w.has("stopped"):
 		a.Mode = pact.Stopped
 	case w.has("protected"):
-		a.Mode = pact.Protected
+		a.Mode, a.Mirrored = pact.Protected, w.has("mirrored")
 	}
 	a.CurrentDisk = pact.DiskCopy{Host: "a", Term: 1}
 	if host, term, ok := strings.Cut(w.keys["disk"], "@"); ok {
@@ -174,7 +178,9 @@ func parseEvent(f []string) (Event, error) {
 	case "stream-down":
 		return StreamDown{Stream: w.num("stream"), Why: w.text()}, nil
 	case "captured":
-		return Captured{Epoch: pact.Epoch(w.num("epoch")), Complete: w.has("complete"), Final: w.has("final")}, nil
+		return Captured{Epoch: pact.Epoch(w.num("epoch")), Complete: w.has("complete"), Final: w.has("final"), NoMemory: w.has("no-memory")}, nil
+	case "mirror":
+		return MirrorWanted{On: w.has("on")}, nil
 	case "acked":
 		return Acked{Stream: w.num("stream"), Epoch: pact.Epoch(w.num("epoch"))}, nil
 	case "agreed":

@@ -138,7 +138,9 @@ func parseEvent(f []string) (Event, error) {
 	case "prepared":
 		return Prepared{Conn: conn, Err: args["err"]}, nil
 	case "staged":
-		return Staged{Conn: conn, Epoch: pact.Epoch(num("epoch")), Term: pact.Term(num("term")), Syncing: has("syncing"), Final: has("final"), Lost: has("lost"), Run: has("run")}, nil
+		return Staged{Conn: conn, Epoch: pact.Epoch(num("epoch")), Term: pact.Term(num("term")), Syncing: has("syncing"), Final: has("final"), Lost: has("lost"), Run: has("run"), NoMemory: has("no-memory")}, nil
+	case "may-boot":
+		return MayBoot{}, nil
 	case "spoke":
 		return Spoke{RunID(num("run"))}, nil
 	case "run-failed":
@@ -166,6 +168,8 @@ func assignment(args map[string]string, num func(string) uint64) pact.Assignment
 		Guest: "g", Term: pact.Term(num("term")), Mode: pact.Mode(args["mode"]),
 		Primary: party(args["primary"]), Replica: party(args["replica"]),
 		Base: pact.Epoch(num("base")), BaseTerm: pact.Term(num("baseterm")),
+		Mirrored: args["mirrored"] != "", Restarted: pact.Term(num("restarted")), Tenure: pact.Term(num("restarted")),
+		Spec: pact.Spec{StartAfter: strings.Fields(args["after"])},
 	}
 	if host, term, ok := strings.Cut(args["disk"], ":"); ok {
 		n, _ := strconv.ParseUint(term, 10, 64)

@@ -114,7 +114,7 @@ func (s trusting) protected(guest, on string) (primary string) {
 		if err == nil {
 			primary = g.Primary
 		}
-		return err == nil && g.State == "protected" && (on == "" || primary == on)
+		return err == nil && (g.State == "protected" || g.State == link.ModeMirrored) && (on == "" || primary == on)
 	})
 	return primary
 }
@@ -287,6 +287,14 @@ func TestTPM(t *testing.T) {
 	s.pollux(true, "guest start g")
 	r.firmware = "b"
 	s.boots("g", r, "b")
+
+	// A mirror has the TPM's state too.
+	s.pollux(true, "guest mode g mirror")
+	tells("g", "restarts on a")
+	r = s.hear("g", "b")
+	s.kill("b", 0)
+	r.firmware = "a"
+	s.boots("g", r, "a")
 	s.pollux(true, "guest stop g --force --yes")
 
 	// A guest gets its TPM later. And none boots with Secure Boot by a firmware that lacks it.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -55,7 +57,12 @@ func (c *Cluster) Switchover(ctx context.Context, name string) error {
 	})
 }
 
-func protected(g *console.Guest) bool { return g.State == "protected" }
+func protected(g *console.Guest) bool {
+	if g.Spec.Mode == pact.Mirror {
+		return g.State == link.ModeMirrored
+	}
+	return g.State == "protected"
+}
 
 // Status is the guest's, as the witness knows it.
 func (c *Cluster) Status(ctx context.Context, name string) (*console.Guest, error) {
@@ -105,7 +112,7 @@ func (c *Cluster) WaitProtected(ctx context.Context, name string) error {
 // WaitPrimary waits until the guest runs on a host.
 func (c *Cluster) WaitPrimary(ctx context.Context, name string, h *Host) error {
 	_, err := c.Wait(ctx, name, "runs on "+h.Name, func(g *console.Guest) bool {
-		return g.Primary == h.Name && (g.State == "protected" || g.State == "unprotected" || g.State == "solo" || g.State == "syncing")
+		return g.Primary == h.Name && (protected(g) || g.State == "unprotected" || g.State == "solo" || g.State == "syncing")
 	})
 	return err
 }

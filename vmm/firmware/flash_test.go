@@ -380,3 +380,18 @@ func FuzzFlash(f *testing.F) {
 		}
 	})
 }
+
+// A mirror's file is newer than the last state that it loaded, so pending bytes of that state must not reach it.
+func TestForgetDropsPendingBytes(t *testing.T) {
+	for forget, want := range map[bool]byte{false: 7, true: 0} {
+		file := newFile()
+		m, f := newFlash(t, file)
+		put(m, 100, cmdProgram, 7)
+		if forget {
+			m.Do(f.Forget)
+		}
+		if m.Do(f.Reset); file.b[100] != want {
+			t.Errorf("forget %v: the file has %d, want %d", forget, file.b[100], want)
+		}
+	}
+}
