@@ -13,7 +13,7 @@ import (
 
 // SetModeRequest says how a guest's answers may leave: POST /api/v1/guests/{name}/mode.
 type SetModeRequest struct {
-	// Mode is "checkpoints", "lockstep" or "always-lockstep".
+	// Mode is "checkpoints", "lockstep", "always-lockstep" or "mirror".
 	Mode     pact.OutputMode `json:"mode"`
 	Operator string          `json:"operator,omitempty"`
 	DryRun   bool            `json:"dry_run,omitempty"`

@@ -10,6 +10,8 @@ import (
 type SetSlowRequest struct {
 	// DropReplicaMS is as in the guest's spec: how long it waits until it goes on without a replica for a while; 0: for ever.
 	DropReplicaMS uint32 `json:"drop_replica_ms"`
+	// MirrorAfterMS is the alternative: how long it waits until it falls back to mirror mode for a while.
+	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
 }

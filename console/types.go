@@ -170,7 +170,7 @@ type Guest struct {
 	Replica string `json:"replica"`
 	// CurrentDisk is the host whose disk copy is the current one.
 	CurrentDisk string `json:"current_disk"`
-	// State is one word for people and scripts: "stopped", "starting", "solo", "syncing", "protected", "unprotected" (it is mirrored, and a
+	// State is one word for people and scripts: "stopped", "starting", "solo", "syncing", "protected", "mirrored" (a failover restarts it), "unprotected" (it has a replica, and a
 	// takeover would fail now), "deciding", "switching", "stopping", "down" (it should run, and nobody runs it), "lost" (the same, and nobody may
 	// start it), "suspending", "suspended" or "unknown" (the asked member reaches neither a majority nor anybody who runs it).
 	State string `json:"state"`

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/fencing"
 )
@@ -20,7 +21,7 @@ func TestNoticesPass(t *testing.T) {
 	defer p.roles.Close()
 	told := func() link.Status {
 		s := link.Status{Environment: link.Environment{NoRoom: "disk 0 are waiting for disk space"}}
-		p.tellFacts(&s)
+		p.tellFacts(&s, pact.Assignment{})
 		return s
 	}
 	if s := told(); s.Facts == nil || len(s.Facts) != 0 || s.Detail != s.NoRoom {

@@ -80,6 +80,7 @@ type process struct {
 	// notice is what has just happened to an order, a disk or the event log, as people are told until noticed + noticeFor.
 	notice   string
 	noticed  time.Duration
+	booting  booting
 	timeline link.Timeline // of the facts that the daemon is told
 	// switchFrames is what the guest's network cards have dropped.
 	switchFrames switchFrames

@@ -330,12 +330,12 @@ func (p *process) status() link.Status {
 		s.TimingsUs = map[string]link.Summary{}
 	}
 	p.roles.Timings(s.TimingsUs)
-	p.tellFacts(&s)
+	p.tellFacts(&s, a)
 	return s
 }
 
 // tellFacts adds to the status what the process knows of its guest's protection, and the sentence that comes of it. It is the last part.
-func (p *process) tellFacts(s *link.Status) {
+func (p *process) tellFacts(s *link.Status, a pact.Assignment) {
 	s.Facts = append(append([]link.Fact{}, s.Facts...), p.roles.Facts()...) // never nil
 	if f, is := p.mediumFact(s.Role); is {
 		s.Facts = append(s.Facts, f)
@@ -344,6 +344,7 @@ func (p *process) tellFacts(s *link.Status) {
 	if p.notice != "" && fencing.Boot()-p.noticed < noticeFor {
 		s.Facts = append(s.Facts, link.Fact{Kind: link.FactNotice, Text: p.notice})
 	}
+	p.booting.tell(s, a, fencing.Boot())
 	s.Facts = p.timeline.Date(s.Facts, link.At(time.Now()))
 	p.mu.Unlock()
 	s.Detail = health.Told(s)

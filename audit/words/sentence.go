@@ -50,18 +50,21 @@ var kinds = map[audit.Kind]func(*event) string{
 	}),
 	audit.GuestSnapshot: snapshot,
 	audit.GuestViewed:   func(e *event) string { return e.who() + e.say(" viewed the {what} of {guest}") + e.where() },
-	audit.Protect:       form("{guest} is protected: it runs on {member}[, and can fail over to {replica:host}]"),
-	audit.GoSolo:        form("{guest} continues unprotected on {member}[, which lost the replica on {without:host}][: {reason:text}]"),
-	audit.RoleChange:    roleChange,
-	audit.Takeover:      form("{guest} failed over to {member}[, as of epoch {epoch}]"),
+	audit.Protect: by("mirrored", map[string]string{
+		"":     "{guest} is protected: it runs on {member}[, and can fail over to {replica:host}]",
+		"true": "{guest} is mirrored: it restarts[ on {replica:host}] if {member} is lost[ ({reason:text})]",
+	}),
+	audit.GoSolo:     form("{guest} continues unprotected on {member}[, which lost the replica on {without:host}][: {reason:text}]"),
+	audit.RoleChange: roleChange,
+	audit.Takeover: by("restarted", map[string]string{
+		"":     "{guest} failed over to {member}[, as of epoch {epoch}]",
+		"true": "{guest} failed over to {member} and restarted from its mirrored disks[, as of epoch {epoch}]",
+	}),
 	audit.Switchover: by("role", map[string]string{
 		"":        "{guest} was switched over to {member}[, as of epoch {epoch}]",
 		"replica": "{member} handed {guest} over[ to {to:host}], and holds its replica",
 	}),
-	audit.Evidence: by("role", map[string]string{
-		"":      "{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]",
-		"loser": "{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]",
-	}),
+	audit.Evidence:     evidence,
 	audit.Surrender:    form("{member} could no longer run {guest}, and handed it over[ to {to:host}][: {reason:text}]"),
 	audit.Assignment:   assignment,
 	audit.Fault:        fault,
@@ -170,6 +173,16 @@ func guestStart(e *event) string {
 	return e.say("{guest} was started on {member}")
 }
 
+func evidence(e *event) string {
+	switch {
+	case e.text("role") == "loser":
+		return e.say("{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]")
+	case e.Detail["restarted"] == true:
+		return e.say("{member} recorded where it restarted {guest}[: from the disks of epoch {epoch}, having acknowledged epoch {acked}]")
+	}
+	return e.say("{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]")
+}
+
 func snapshot(e *event) string {
 	if e.has("error") {
 		return e.say("a snapshot[ {snapshot}] of {guest} failed on {member}: {error:text}")
@@ -189,6 +202,7 @@ func (e *event) roles() string {
 		"":          "{guest} is {mode}[ on {primary:host}]",
 		"stopped":   "{guest} is not running",
 		"solo":      "{primary:host} runs {guest}, which can't fail over",
+		"mirrored":  "{primary:host} runs {guest}, which is mirrored and can restart on {replica:host}",
 		"protected": "{primary:host} runs {guest}, which can fail over to {replica:host}",
 	})
 }

@@ -205,7 +205,7 @@ func (c *Control) Switchover(ctx context.Context, name, operator, drill string) 
 	if err != nil {
 		return err
 	}
-	if err := c.p.Log.Record(ctx, operator, name, "switchover", evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: drill}.Detail()); err != nil {
+	if err := c.p.Log.Record(ctx, operator, name, "switchover", evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: drill, Mirrored: a.MayMirror()}.Detail()); err != nil {
 		return err
 	}
 	return c.p.give(ctx, a.Primary.Host, orders.Order{Kind: orders.Switchover, Guest: name, Operator: operator})
@@ -255,7 +255,7 @@ func (c *Control) Await(ctx context.Context, name string, ok func(pact.Assignmen
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", refusal.ErrTimeout, a.Mode, a.Term, a.Desired, c.why(a))
+			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", refusal.ErrTimeout, a.ReportedMode(), a.Term, a.Desired, c.why(a))
 		case <-time.After(waitEvery):
 		}
 	}

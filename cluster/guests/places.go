@@ -181,7 +181,7 @@ func (s *Places) CheckRenew(ctx context.Context, name string) (pact.Assignment, 
 	switch {
 	case err != nil:
 	case a.Mode != pact.Protected || len(a.Gone) > 0:
-		err = fmt.Errorf("%w: it is %s. A new replica uses the installed version automatically", refusal.ErrUnprotected, a.Mode)
+		err = fmt.Errorf("%w: it is %s. A new replica uses the installed version automatically", refusal.ErrUnprotected, a.ReportedMode())
 	case a.Desired != pact.DesiredRunning:
 		err = fmt.Errorf("%w: the guest is meant to stop", refusal.ErrRefused)
 	default:
@@ -214,7 +214,7 @@ func (s *Places) letGo(ctx context.Context, a pact.Assignment) error {
 		if s.moves(ctx, a) {
 			return nil
 		}
-		return fmt.Errorf("%w: the guest is still protected by %s, which can't be released (%w); if that machine is permanently lost, run `pollux member revoke %s`",
+		return fmt.Errorf("%w: the guest still has its replica on %s, which can't be released (%w); if that machine is permanently lost, run `pollux member revoke %s`",
 			refusal.ErrUnreachable, a.Replica.Host, err, plain.Shell(a.Replica.Host))
 	}
 	for ended := false; !s.moves(ctx, a); {
@@ -240,12 +240,12 @@ func (p *Parts) mirrors(ctx context.Context, a pact.Assignment) bool {
 	})
 }
 
-// moves waits until a guest is in another term.
+// moves waits until a guest is in another term, other than by a mode change.
 func (s *Places) moves(ctx context.Context, a pact.Assignment) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.release)
 	defer cancel()
 	for {
-		if now, exists := s.p.Node.Guest(a.Guest); !exists || now.Term != a.Term {
+		if now, exists := s.p.Node.Guest(a.Guest); !exists || now.RoleChanges() != a.RoleChanges() {
 			return true
 		}
 		if !throttle.Sleep(ctx, waitEvery) {

@@ -138,11 +138,11 @@ func (r *Register) CheckDelete(name string) (pact.Assignment, error) {
 	switch {
 	case err != nil || !a.Runs():
 	case a.Desired != pact.DesiredStopped:
-		err = fmt.Errorf("%w: the guest is %s; stop it first", refusal.ErrRefused, a.Mode)
+		err = fmt.Errorf("%w: the guest is %s; stop it first", refusal.ErrRefused, a.ReportedMode())
 	default:
 		for _, p := range a.Parties() {
 			if _, member := r.p.Node.Member(p.Host); !a.IsGone(p) && member {
-				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", refusal.ErrRefused, a.Mode, p.Host, plain.Shell(p.Host))
+				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", refusal.ErrRefused, a.ReportedMode(), p.Host, plain.Shell(p.Host))
 				break
 			}
 		}

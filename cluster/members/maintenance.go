@@ -31,7 +31,7 @@ func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintena
 		Host: name, Guests: m.p.Node.Guests(), Pooled: m.p.Pool.Elsewhere(ctx, name),
 		Answers: func(host string) bool { _, answers := hosts[host]; return answers },
 		Spoilt: func(a pact.Assignment) string {
-			if h := m.p.Reports.Health(a); h.State != health.Protected {
+			if h := m.p.Reports.Health(a); !health.CanFailOver(h.State) {
 				return h.Sentence()
 			}
 			return ""

@@ -84,7 +84,7 @@ func (m *Members) CheckRemove(ctx context.Context, name string) error {
 	all := m.p.Node.Guests()
 	for _, a := range all {
 		if a.Runs() && (a.Primary.Host == name && !a.IsGone(a.Primary) || a.Replica.Host == name && !a.IsGone(a.Replica)) {
-			return fmt.Errorf("%w: %s holds a copy of guest %s (%s): %s. If the machine is permanently lost, run `pollux member revoke %s`", refusal.ErrRefused, name, a.Guest, a.Mode, wayOff(a, name), plain.Shell(name))
+			return fmt.Errorf("%w: %s holds a copy of guest %s (%s): %s. If the machine is permanently lost, run `pollux member revoke %s`", refusal.ErrRefused, name, a.Guest, a.ReportedMode(), wayOff(a, name), plain.Shell(name))
 		}
 	}
 	for _, a := range all {

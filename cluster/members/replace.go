@@ -84,10 +84,10 @@ func planMove(a pact.Assignment, old, by string, alive bool) Move {
 		switch {
 		case runs:
 			m.Step = "is replicated to " + by
-			m.Problem += ": once it is protected, run this command again"
+			m.Problem += ": once it has its replica, run this command again"
 		case alive:
 			m.Step = "may be replicated to " + by
-			m.Problem += fmt.Sprintf(": start it (`pollux guest start %s`), and once it is protected, run this command again", plain.Shell(a.Guest))
+			m.Problem += fmt.Sprintf(": start it (`pollux guest start %s`), and once it has its replica, run this command again", plain.Shell(a.Guest))
 		default:
 			m.Step = "is unchanged"
 			m.Problem += fmt.Sprintf(", which is not responding: switch it on, or accept the loss (`pollux guest start %s --host HOST --host-off %s --accept-loss …`), and run this command again", plain.Shell(a.Guest), plain.Shell(old))
@@ -224,8 +224,14 @@ func (m *Members) carryOut(ctx context.Context, move Move, old, operator string)
 		return err
 	}
 	if move.switchover {
+		before, _ := m.p.Node.Guest(move.Guest)
 		if err := m.p.Control.Switchover(ctx, move.Guest, operator, ""); err != nil {
 			return err
+		}
+		if before.MayMirror() {
+			if err := m.p.Control.AwaitMirrorSwitchover(ctx, before, switchoverTime); err != nil {
+				return err
+			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, switchoverTime)
 		defer cancel()

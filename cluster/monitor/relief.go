@@ -98,8 +98,14 @@ func (r *Relief) conditions(ctx context.Context, guests []pact.Assignment) map[s
 
 func (r *Relief) move(ctx context.Context, m diagnosis.Move) error {
 	a := m.Guest
+	if r.Keepers.Keeper(a.Guest).PreparesSwitchover() {
+		return nil
+	}
 	r.Log.Warn("evacuating a guest to its replica's host", zap.String("guest", a.Guest), zap.String("to", a.Replica.Host), zap.String("reason", m.Why))
 	kind, detail := audit.Fault, map[string]any{"what": "the guest is better off on its replica's host", "to": a.Replica.Host, "reason": m.Why}
+	if a.MayMirror() {
+		detail["mirrored"] = true // as in evidence.Order
+	}
 	if work, is := r.Quarantine.Maintenance(r.Host); is && m.Why == work.Text() {
 		kind = audit.RoleChange // nothing is broken
 	}

@@ -8,6 +8,28 @@ func (a Assignment) FaultTolerant() bool { return a.Mode == Protected && !a.Mirr
 // Restarts reports that the primary got the guest by a failover to a mirror, and so boots it from its disks.
 func (a Assignment) Restarts() bool { return a.Restarted != 0 && a.Restarted == a.Tenure }
 
+// ModeMirrored is the ReportedMode of a mirrored guest. It is never stored.
+const ModeMirrored Mode = "mirrored"
+
+// ReportedMode is the mode for people and the API, to whom "protected" means fault tolerant.
+func (a Assignment) ReportedMode() Mode {
+	if a.Mirrored {
+		return ModeMirrored
+	}
+	return a.Mode
+}
+
+// Degraded reports that the guest is only mirrored although it is configured to be fault tolerant.
+func (a Assignment) Degraded() bool { return a.Mirrored && a.Spec.Mode != Mirror }
+
+// MayMirror reports that the guest is mirrored, or can become so at any moment.
+func (a Assignment) MayMirror() bool {
+	return a.Mirrored || a.Spec.Mode == Mirror || a.Spec.MirrorAfterMS != 0
+}
+
+// RoleChanges is the term without mode changes. While it is constant, primary and replica keep their roles without a gap.
+func (a Assignment) RoleChanges() Term { return a.Term - a.ModeChanges }
+
 // dropMemory reduces a fault-tolerant guest's replica to a mirror.
 func dropMemory(a *Assignment, cmd Command) string {
 	if r := protectedBy(a, cmd); r != "" {
@@ -17,6 +39,7 @@ func dropMemory(a *Assignment, cmd Command) string {
 		return "the guest is already mirrored"
 	}
 	a.Term++
+	a.ModeChanges++
 	a.Mirrored = true
 	return ""
 }
@@ -30,6 +53,7 @@ func protectMemory(a *Assignment, cmd Command) string {
 		return "the guest is not mirrored"
 	}
 	a.Term++
+	a.ModeChanges++
 	a.Mirrored, a.Base, a.BaseTerm = false, cmd.Epoch, cmd.Term
 	return ""
 }

@@ -56,6 +56,8 @@ type Assignment struct {
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Restarted is the term of the last such failover.
 	Restarted Term `json:"restarted,omitempty" level:"4"`
+	// ModeChanges counts the terms that DropMemory and ProtectMemory have begun.
+	ModeChanges Term `json:"mode_changes,omitempty" level:"4"`
 	// Base is the oldest epoch from which the replica may promote, in the numbering of BaseTerm. Protect sets it to the
 	// epoch that it names, Switchover to the final epoch, and Promote to the epoch from which the new primary went on.
 	// A Start that resumes sets BaseTerm to the term of the suspension.

@@ -46,7 +46,7 @@ type word struct {
 func sorted(all []ProcessInfo) map[string][]health.Process {
 	guests := map[string][]health.Process{}
 	for _, p := range all {
-		guests[p.Guest] = append(guests[p.Guest], health.Process{Party: p.Party, Status: p.Status})
+		guests[p.Guest] = append(guests[p.Guest], health.Process{Party: p.Party, Status: p.Status, Mirrors: p.Mirrors})
 	}
 	return guests
 }

@@ -103,7 +103,7 @@ func (r *Reports) record(known map[string]*health.Record) map[string]*health.Rec
 		case failed:
 			r.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": "the guest is not protected", "state": h.State, "reason": h.Sentence()})
 		case mended:
-			r.Records.Note(audit.Heal, a.Guest, a.Term, map[string]any{"what": "the guest is protected again"})
+			r.Records.Note(audit.Heal, a.Guest, a.Term, map[string]any{"what": "the guest is " + h.State + " again"})
 		}
 	}
 	return all

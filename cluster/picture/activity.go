@@ -88,6 +88,14 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 			t.Percent = activity.Share(int64(f.Done), int64(f.Total))
 		}
 	}
+	if c := g.Health.Copy; c != nil && g.Mirrored {
+		lane, what := activity.Copy, "protect"
+		if c.Switchover {
+			lane, what = activity.Move, "switchover"
+		}
+		t := add(lane, what)
+		t.Detail, t.Percent = "copying its memory to "+g.Replica.Host, activity.Share(int64(c.Done), int64(c.Total))
+	}
 	if n := len(g.Steps()); n > 0 {
 		add(activity.Plug, "set-hardware").Detail = fmt.Sprintf("devices left to add or remove: %d", n)
 	}

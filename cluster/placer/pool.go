@@ -188,7 +188,7 @@ func state(p *picture.Guest, g *placement.Guest) placement.State {
 		return placement.Down // for the moment in which a new primary has not marked its disk: its list can't change
 	case a.Mode == pact.Solo:
 		return placement.Solo
-	case g.Replica != placement.None && (p.Health.State == health.Protected || p.Health.State == health.Switching):
+	case g.Replica != placement.None && (health.CanFailOver(p.Health.State) || p.Health.State == health.Switching):
 		return placement.Protected
 	}
 	return placement.Spoilt
@@ -214,7 +214,7 @@ func (v *survey) unable(a *pact.Assignment) (hosts placement.Set) {
 
 // processes completes a guest with what its processes do. Work that a switchover or a move would break off is left to end.
 func (v *survey) processes(p *picture.Guest, g *placement.Guest) {
-	g.Rests = p.Health.State == health.Switching || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
+	g.Rests = p.Health.State == health.Switching || p.Health.Copy != nil || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
 	for _, o := range p.Processes {
 		if o.Status == nil {
 			continue

@@ -121,7 +121,14 @@ func (s *Placer) carryOut(ctx context.Context, step placement.Step, a pact.Assig
 		if err := s.p.Control.Switchover(ctx, a.Guest, Actor, ""); err != nil {
 			return err
 		}
-		return s.p.Control.Await(ctx, a.Guest, func(now pact.Assignment) bool { return now.Term != a.Term })
+		// A memory copy may outlast the placement lock. Balancing pauses until it is over: see memory.follow.
+		return s.p.Control.Await(ctx, a.Guest, func(now pact.Assignment) bool {
+			if now.Mirrored && s.p.Control.CopiesMemory(ctx, a.Primary.Host, a.Guest) {
+				s.memory.stirred = time.Now()
+				return true
+			}
+			return now.RoleChanges() != a.RoleChanges()
+		})
 	case placement.Move:
 		s.memory.sent(a.Guest, step.To)
 		return s.p.Places.Set(ctx, a.Guest, hosts, Actor)

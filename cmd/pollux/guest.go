@@ -204,8 +204,8 @@ func (p *program) guestDeleteCommand() *cobra.Command {
 func (p *program) guestSwitchoverCommand() *cobra.Command {
 	var o order
 	var drill string
-	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest stays protected
-throughout.
+	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest keeps its replica
+throughout. The memory of a mirrored guest is copied first; the default timeout does not count that time.
 
 If HOST is specified, it must hold the replica. Nothing happens if the guest already runs there.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
@@ -221,6 +221,7 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 					return g, err
 				}
 			}
+			defer p.showMemoryCopy(ctx, cmd.ErrOrStderr(), name)()
 			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Drill: drill, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
 	cmd.Use = "switchover NAME [HOST]"
@@ -230,8 +231,10 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 
 func (p *program) guestProtectCommand() *cobra.Command {
 	var o order
-	return p.mutation("protect", "Create a replica and wait until the guest is protected", "", &o, true,
-		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
+	return p.mutation("protect", "Create a replica and wait until the guest is protected",
+		"Waits until the guest has the protection that its mode asks for. In mirror mode, that is the state mirrored.", &o, true,
+		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
+			defer p.showMemoryCopy(ctx, cmd.ErrOrStderr(), name)()
 			return p.client().Protect(ctx, name, console.ProtectRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
 }

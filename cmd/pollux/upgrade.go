@@ -209,12 +209,12 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 		if len(outdated(g)) == 0 {
 			continue
 		}
-		if g.Mode != pact.Protected {
+		if !replicated(g) {
 			passed = append(passed, g.Name)
 			continue
 		}
 		now, err := renew(g.Name)
-		if err == nil && now.Mode != pact.Protected {
+		if err == nil && !replicated(now) {
 			err = console.Errorf(console.CodeUnprotected, "it is %s", now.State)
 		}
 		if err != nil {
@@ -228,6 +228,10 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 	return renewed, nil
 }
 
+func replicated(g *console.Guest) bool {
+	return g.Mode == pact.Protected || g.Mode == pact.ModeMirrored
+}
+
 // hearingTries is how often, a second apart, a guest is looked at before its host counts as one that does not answer.
 const hearingTries = 30
 
@@ -239,7 +243,7 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 			return slices.ContainsFunc(g.Processes, func(p console.Process) bool { return p.Host == host })
 		})
 		switch {
-		case g.Mode != pact.Protected || len(silent) == 0:
+		case !replicated(g) || len(silent) == 0:
 			return g, nil
 		case try == hearingTries:
 			return nil, console.Errorf(console.CodeUnavailable, "the version of guest %s on %s is unknown because the daemon is not responding. Run the command again once it responds", g.Name, silent[0])
@@ -276,7 +280,9 @@ func (p *program) renewGuest(ctx context.Context, progress io.Writer, name strin
 			g, err = c.RenewGuest(ctx, name, console.RenewGuestRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		case len(hosts) > 0, g.Primary != home && g.Replica == home:
 			fmt.Fprintf(progress, "%s: switching over to %s\n", plain.Text(name), plain.Text(g.Replica))
+			stop := p.showMemoryCopy(ctx, progress, name)
 			g, err = c.Switchover(ctx, name, console.SwitchoverRequest{Operator: operator(), Wait: o.waiting()})
+			stop()
 		default:
 			return g, nil
 		}

@@ -160,7 +160,7 @@ func urgency(g *console.Guest) int {
 		return 0
 	case health.Rests(g.State):
 		return 3
-	case g.State != health.Protected:
+	case !health.AsConfigured(&g.Assignment, g.State):
 		return 1
 	}
 	return 2

@@ -4,6 +4,8 @@ groups:
     rules:
       - record: pollux:guest_ready:max
         expr: max by (cluster, guest) (pollux_guest_ready)
+      - record: pollux:guest_mirrored:max
+        expr: max by (cluster, guest) (pollux_guest_mirrored)
 
       # What Pollux itself calls an alarm. "act" wants somebody now, "careful" can wait until the morning.
       - alert: PolluxAct

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/agent"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -23,7 +24,7 @@ import (
 
 const (
 	// bootTime is when a guest without an agent counts as up, from its start.
-	bootTime = time.Minute
+	bootTime = link.BootTime
 	// upTime is how long IsUp waits for each answer.
 	upTime = 3 * time.Second
 )
@@ -163,14 +164,15 @@ func (g *Agents) Answers(a pact.Assignment) bool {
 	return err == nil
 }
 
-// age is how long a guest's process has lived, or at least has been watched: 0 where its host does not answer.
+// age is how long a guest's process has lived, or at least has been watched: 0 where its host does not answer,
+// and during a restart in a process that was its mirror.
 func (g *Agents) age(a pact.Assignment, watched time.Duration) time.Duration {
 	info, err := g.p.Reports.Of(g.p.Tasks.Context(), a.Primary.Host, upTime)
 	if err != nil {
 		return 0
 	}
 	for _, p := range info.Processes {
-		if p.Party == a.Primary && p.Status != nil && p.Status.Role == link.RolePrimary {
+		if p.Party == a.Primary && p.Status != nil && p.Status.Role == link.RolePrimary && !health.Restarts(&a, p.Status) {
 			return max(watched, time.Duration(p.AgeSeconds*float64(time.Second)))
 		}
 	}

@@ -68,6 +68,9 @@ func Check(a pact.Assignment, r drill.Request) (drill.Setup, error) {
 	if a.Mode != pact.Protected {
 		return s, fmt.Errorf("%w: it is %s, and a drill needs its replica", refusal.ErrUnprotected, a.Mode)
 	}
+	if a.Mirrored && r.CompareSeconds > 0 {
+		return s, fmt.Errorf("%w: the guest is mirrored, so a drill boots it and can't compare its responses: omit --compare, or change its mode to checkpoints", refusal.ErrRefused)
+	}
 	return s, nil
 }
 
@@ -122,7 +125,7 @@ func (d *Drills) claim(a pact.Assignment, id string, q drill.Request) (*run, err
 	if d.current != nil {
 		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is in progress", refusal.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
 	}
-	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying}}
+	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying, Booted: a.Mirrored}}
 	r.ctx, r.stop = context.WithCancelCause(d.p.Tasks.Context())
 	d.current = r
 	return r, nil
@@ -152,7 +155,7 @@ func (d *Drills) check(a pact.Assignment, q drill.Request) (drill.Setup, error) 
 				refusal.ErrRefused, host, p.Command, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
 		}
 	}
-	if spare, known := watch.ReadMemory("/proc").Spare(); known && spare < s.MemoryBytes {
+	if spare, known := watch.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
 		return s, fmt.Errorf("%w: the drill may use %d MiB of memory (mostly the guest's, plus twice its buffer), but %s can spare %d MiB: reduce the buffer (--room), or free memory there",
 			refusal.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
 	}
@@ -245,7 +248,11 @@ func (d *Drills) look(ctx context.Context, a pact.Assignment) error {
 	if a.Mode != pact.Protected || a.Replica.Host != host || !s.Due(time.Now()) || d.p.SavesMemory(a.Guest) {
 		return nil
 	}
-	setup, unfit := d.check(a, s.Plan.Request)
+	possible := s.Plan.Request
+	if a.Mirrored {
+		possible.CompareSeconds = 0 // the result says so
+	}
+	setup, unfit := d.check(a, possible)
 	if errors.Is(unfit, refusal.ErrUnreachable) || errors.Is(unfit, keeper.ErrExported) {
 		return nil // the daemon has only just started, or the export comes first
 	}

@@ -88,7 +88,7 @@ func (r *run) drill() (drill.State, error) {
 	unanswered := errForkOver // if there is none
 	f, cause := r.withFork(ctx, 0, r.noteCopy, func(ctx context.Context, f *process.Fork) { unanswered = r.probe(ctx, f, began) })
 	state, why := outcome(unanswered, cause, f, q.Timeout())
-	if state == drill.Passed && q.Compare() > 0 {
+	if state == drill.Passed && q.Compare() > 0 && !f.Boots {
 		r.compare(ctx)
 	}
 	return state, why
@@ -138,6 +138,9 @@ func outcome(unanswered, cause error, f link.ForkState, limit time.Duration) (dr
 		return drill.BrokenOff, cause
 	case !f.Runs:
 		return drill.BrokenOff, fmt.Errorf("%v were not enough to copy the guest's memory: give the drill more time", limit)
+	}
+	if f.Boots {
+		return drill.Failed, fmt.Errorf("within %v, which include the guest's boot, %w", limit, unanswered)
 	}
 	return drill.Failed, fmt.Errorf("within %v %w", limit, unanswered)
 }
@@ -213,7 +216,12 @@ func (r *run) change(fn func(*drill.Result)) {
 
 // noteCopy takes what the fork says that the probes ask.
 func (r *run) noteCopy(f link.ForkState) {
-	r.change(func(s *drill.Result) { s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement })
+	r.change(func(s *drill.Result) {
+		s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
+		if f.Runs {
+			s.Booted = f.Boots // the mode may have changed since the drill began
+		}
+	})
 }
 
 // now is the result so far.
@@ -238,6 +246,9 @@ func (d *Drills) note(a *pact.Assignment, r drill.Result, confinement string) {
 		detail["copy_seconds"], detail["answer_seconds"] = r.CopySeconds, r.Answered()
 	} else {
 		detail["reason"] = r.Reason
+	}
+	if r.Booted && r.Epoch != 0 {
+		detail["booted"], detail["text"] = true, r.BootWords()
 	}
 	if c := r.Compared(); c != nil {
 		detail["comparison"], detail["same_seconds"], detail["same_answers"], detail["same_bytes"] = c.Outcome, c.Seconds, c.Answers, c.Bytes

@@ -136,6 +136,7 @@ func (e *Evacuation) giveAway(ctx context.Context, a pact.Assignment) error {
 			is, exists := e.p.Node.Guest(a.Guest)
 			if !exists || !is.Runs() || is.Primary.Host != e.p.Config.Name {
 				e.settle(ctx, a.Primary)
+				e.awaitMirror(ctx, a.Guest)
 				return nil
 			}
 			if !throttle.Sleep(ctx, look) {
@@ -198,6 +199,25 @@ func (e *Evacuation) settle(ctx context.Context, p pact.Party) {
 			if _, s, said := o.Said(); said && s.Role != link.RolePrimary || !throttle.Sleep(ctx, look) {
 				return
 			}
+		}
+	}
+}
+
+// awaitMirror waits until a guest in mirror mode is mirrored again after its switchover. The replica here learns that term only from this daemon.
+func (e *Evacuation) awaitMirror(ctx context.Context, guest string) {
+	ctx, cancel := context.WithTimeout(ctx, switchAgain)
+	defer cancel()
+	for {
+		a, _ := e.p.Node.Guest(guest)
+		if a.Spec.Mode != pact.Mirror {
+			return
+		}
+		p := e.p.Keepers.Keeper(guest).Process(a.Replica)
+		if p == nil {
+			return
+		}
+		if _, s, _ := p.Said(); s.Mode == link.ModeMirrored || !throttle.Sleep(ctx, look) {
+			return
 		}
 	}
 }

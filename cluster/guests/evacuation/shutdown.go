@@ -132,13 +132,18 @@ func (e *Evacuation) endGuest(k *keeper.Keeper, p *process.Process) {
 	if err == nil {
 		what := "it has ended by itself"
 		a, _ := e.p.Node.Guest(k.Guest)
-		if a.Runs() {
+		if a.Runs() && a.Restarts() {
+			what = "it restarts on " + a.Primary.Host
+		} else if a.Runs() {
 			what = "it goes on on " + a.Primary.Host
 		}
 		e.fate(k.Guest, a.Term, what)
 		return
 	}
-	if a, ok := e.leaveToReplica(k.Guest, p); ok {
+	if a, ok := e.leaveToReplica(k.Guest, p); ok && a.Restarts() {
+		e.fate(k.Guest, a.Term, fmt.Sprintf("it restarts on %s from its mirrored disks: %v", a.Primary.Host, err))
+		return
+	} else if ok {
 		e.fate(k.Guest, a.Term, fmt.Sprintf("it goes on on %s, which has taken it over: %v", a.Primary.Host, err))
 		return
 	}
@@ -189,7 +194,7 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a pact.As
 // mayTakeOver says whether a guest has a replica for the case that p, which runs it, ends. mode is what p says of itself: this daemon may not have
 // heard from the cluster since its start, and what it knows be long past. A process that is about to go on alone must not be ended either.
 func mayTakeOver(a pact.Assignment, p pact.Party, mode string) bool {
-	return a.Desired == pact.DesiredRunning && a.Mode == pact.Protected && a.Primary == p && (mode == health.Protected || mode == health.Switching)
+	return a.Desired == pact.DesiredRunning && a.Mode == pact.Protected && a.Primary == p && (health.CanFailOver(mode) || mode == health.Switching)
 }
 
 func (e *Evacuation) fate(guest string, term pact.Term, what string) {

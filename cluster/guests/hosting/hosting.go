@@ -82,6 +82,9 @@ func (h *Hosts) Bars(ctx context.Context, a pact.Assignment, host string) string
 		source = a.Primary.Host
 	}
 	if here, err := h.room(ctx, source, a); err == nil && source != host {
+		if a.Spec.Mode == pact.Mirror {
+			here.MemoryBytes = a.Spec.MemoryBytes // reserved for a restart
+		}
 		there.Lacks = append(there.Lacks, there.short(here)...)
 		if why := sameDevice(source, here.Devices, host, there.Devices); why != "" {
 			there.Lacks = append(there.Lacks, why)
@@ -148,12 +151,12 @@ func (h *Hosts) WayOut(a pact.Assignment, leaves func(host string) bool) string 
 	case a.Mode == pact.Protected && !leaves(a.Replica.Host):
 		return fmt.Sprintf("Switch over first: `pollux guest switchover %s`", plain.Shell(a.Guest))
 	case a.Runs() && !a.IsGone(a.Primary):
-		return h.advise(a, at) + "; once it is protected, switch it over (`pollux guest switchover`) and try again"
+		return h.advise(a, at) + "; once it has a replica, switch it over (`pollux guest switchover`) and try again"
 	case a.SecondDisk() != "":
 		return fmt.Sprintf("Start the guest (`pollux guest start %s`), and switch it over if it runs on %s. %s has current disks too, and starts it if %s is down",
 			plain.Shell(a.Guest), at, a.SecondDisk(), at)
 	}
-	return fmt.Sprintf("Start the guest (`pollux guest start %s`), and switch it over once it is protected. "+
+	return fmt.Sprintf("Start the guest (`pollux guest start %s`), and switch it over once it has a replica. "+
 		"If %s is permanently lost, start an older disk copy with `pollux guest start %s --host HOST --host-off %s --accept-loss …`",
 		plain.Shell(a.Guest), at, plain.Shell(a.Guest), plain.Shell(at))
 }

@@ -118,7 +118,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
 	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
 	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
-	memory := watch.ReadMemory("/proc")
+	memory := watch.ReadMemory("/proc").Without(h.p.Keepers.ReservedMemory(q.Guest))
 	here.AvailableBytes, here.TotalBytes = memory.Available<<10, (memory.Total+memory.Swap)<<10
 	here.MemoryBytes = h.resident(q.Guest)
 	dir := cfg.GuestDir(q.Guest)

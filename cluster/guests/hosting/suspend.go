@@ -15,6 +15,9 @@ const imageSpare = 64 << 20
 // CheckSuspend says why a host with a copy of a running guest could not save its memory.
 func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
 	for _, p := range a.Parties() {
+		if a.Mirrored && p == a.Replica {
+			continue
+		}
 		there, err := h.room(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("the guest keeps running: check whether %s can save its memory: %w", p.Host, err)

@@ -146,7 +146,7 @@ type Change struct {
 // ForStopped returns a guest's assignment with the CPU that it gets now. A guest that is not stopped keeps its CPU: that is an error.
 func (p *Processors) ForStopped(a pact.Assignment, c Change) (pact.Assignment, error) {
 	if a.Mode != pact.Stopped || a.Desired != pact.DesiredStopped {
-		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", refusal.ErrRefused, a.Mode, a.Desired)
+		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", refusal.ErrRefused, a.ReportedMode(), a.Desired)
 	}
 	if why := a.KeepsMachine(); why != "" {
 		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)

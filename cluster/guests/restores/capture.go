@@ -75,7 +75,7 @@ func (d *Desk) unconfirmed(err error) error {
 // stayedCurrent checks that a process received every acknowledged write from one assignment to the other.
 func stayedCurrent(from, to pact.Assignment, p pact.Party) error {
 	primary := to.Primary == p && from.Primary == p && to.Tenure == from.Tenure
-	replica := to.Replica == p && to.Mode == pact.Protected && to.Term == from.Term
+	replica := to.Replica == p && to.Mode == pact.Protected && to.RoleChanges() == from.RoleChanges()
 	if to.Runs() && !to.IsGone(p) && (primary || replica) {
 		return nil
 	}

@@ -51,7 +51,7 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 		return err
 	}
 	m := &memory{j: j, of: n}
-	if m.room, err = forkRoom(a, spareMemory()); err != nil {
+	if m.room, err = forkRoom(a, d.spareMemory()); err != nil {
 		return err
 	}
 	key := d.p.Keyring.Keys().Current
@@ -69,7 +69,7 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 		return nil
 	}
 	defer j.watch(ctx, func() error {
-		if spareMemory() == 0 {
+		if d.spareMemory() == 0 {
 			return errors.New("the host is low on memory, which its guests need")
 		}
 		return unchanged()
@@ -83,8 +83,8 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a pact.Assignment, 
 }
 
 // spareMemory is what this host can spare, in bytes. One that does not say has enough.
-func spareMemory() uint64 {
-	if spare, known := watch.ReadMemory("/proc").Spare(); known {
+func (d *Desk) spareMemory() uint64 {
+	if spare, known := watch.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory("")).Spare(); known {
 		return spare
 	}
 	return 1 << 62

@@ -31,6 +31,9 @@ func (d *Desk) MakePlanned(ctx context.Context, a *pact.Assignment) (n hostinfo.
 		Kind: hostinfo.JobSnapshot, ID: consensus.NewID(), Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: "schedule",
 		Snapshot: snapshotplan.Name(time.Now()), Keep: p.Keep(), NoFreeze: p.NoFreeze, Memory: p.TakesMemory(a), planned: true,
 	}
+	if p.Memory && a.Mirrored {
+		o.Note = "disks only: the guest was mirrored"
+	}
 	f, err := d.look(ctx, o.From) // finding out by writing would take the guests' disk space again and again
 	if err == nil {
 		err = f.Snapshots.Takes(f.SnapshotBytes(o, a.Spec))

@@ -50,6 +50,8 @@ func (f Fault) check(a pact.Assignment) error {
 	switch {
 	case f.Replica && a.Mode != pact.Protected:
 		err = fmt.Errorf("there is no replica (%s)", a.Mode)
+	case f.Replica && f.Memory != nil && a.Mirrored:
+		err = errors.New("the guest is mirrored, so its replica holds no memory")
 	case f.Memory != nil:
 		err = f.checkMemory(a.Spec)
 	case f.Disk != nil && (f.Disk.Disk < 0 || f.Disk.Disk >= len(a.Spec.Disks)):

@@ -73,6 +73,7 @@ type Keeper struct {
 	fails    atomic.Value    // a string: retries.lasting after the last look
 	unfit    string          // why this host can't run the guest, as the event log has it
 	stop     stopping
+	restart  restart
 	saved    savedMemory
 	supplies supplies
 	ends     bool            // the guest is stopped because this host shuts down
@@ -497,7 +498,7 @@ func (k *Keeper) transition(a pact.Assignment, exists bool) {
 			k.last = a
 			return // it is no matter of this host any more
 		}
-		detail := map[string]any{"mode": string(a.Mode), "primary": a.Primary.String(), "replica": a.Replica.String(), "from_mode": string(k.last.Mode), "from_term": uint64(k.last.Term)}
+		detail := map[string]any{"mode": string(a.ReportedMode()), "primary": a.Primary.String(), "replica": a.Replica.String(), "from_mode": string(k.last.ReportedMode()), "from_term": uint64(k.last.Term)}
 		k.host.Records.Note(audit.RoleChange, k.Guest, a.Term, detail)
 		if why := unloggedStop(k.last, a, k.Forced()); why != "" && a.Primary.Host == k.host.Config.Name {
 			k.host.Records.Note(audit.GuestStop, k.Guest, a.Term, map[string]any{"reason": why})
@@ -576,6 +577,9 @@ func (k *Keeper) tendPrimary(ctx context.Context, a pact.Assignment, self pact.P
 		return
 	}
 	p.Meet(twin)
+	if k.tendRestart(a, p) {
+		return
+	}
 	if a.Desired != pact.DesiredStopped && !k.ends {
 		k.stop = stopping{}
 		return

@@ -74,7 +74,9 @@ func (k *Keeper) switchover() error {
 	if p == nil || !p.Ready() {
 		return errors.New("the primary's process can't be reached")
 	}
-	p.Order(link.OrderSwitchover)
+	if !k.PreparesSwitchover() {
+		p.Order(link.OrderSwitchover)
+	}
 	return nil
 }
 

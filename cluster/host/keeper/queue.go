@@ -25,8 +25,26 @@ const (
 type queue struct {
 	mu      sync.Mutex
 	waiting map[string]waiting // guests that wait
-	up      map[string]uint64  // guests that others wait for and that are up: when they were created
-	looking map[string]bool    // those that are being looked at
+	up      map[string]tenure  // guests that others wait for and that are up
+	looking map[tenure]bool    // those that are being looked at
+}
+
+// tenure is a guest under one primary. The next one may have to boot it again.
+type tenure struct {
+	guest   string
+	created uint64
+	began   pact.Term
+}
+
+func tenureOf(a pact.Assignment) tenure { return tenure{a.Guest, a.Created, a.Tenure} }
+
+// recheck forgets that these guests were up.
+func (q *queue) recheck(guests []string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, guest := range guests {
+		delete(q.up, guest)
+	}
 }
 
 // waiting is a guest that may start as soon as others are up.
@@ -42,6 +60,11 @@ func (h *Host) waitsFor(a pact.Assignment) string {
 	if len(a.Spec.StartAfter) == 0 || a.Desired != pact.DesiredRunning || a.Runs() && !a.IsGone(a.Primary) {
 		return ""
 	}
+	return h.dependencies(a)
+}
+
+// dependencies is waitsFor for a guest that is known to be about to boot here.
+func (h *Host) dependencies(a pact.Assignment) string {
 	var missing []string
 	for _, name := range a.Spec.StartAfter {
 		// One that was deleted, or is meant to be off, is not waited for.
@@ -114,14 +137,15 @@ func (h *Host) isUp(a pact.Assignment) bool {
 		delete(h.queue.up, a.Guest)
 		return false
 	}
-	if created, ok := h.queue.up[a.Guest]; ok && created == a.Created {
+	t := tenureOf(a)
+	if h.queue.up[a.Guest] == t {
 		return true
 	}
-	if !h.queue.looking[a.Guest] {
+	if !h.queue.looking[t] {
 		if h.queue.looking == nil {
-			h.queue.looking, h.queue.up = map[string]bool{}, map[string]uint64{}
+			h.queue.looking, h.queue.up = map[tenure]bool{}, map[string]tenure{}
 		}
-		h.queue.looking[a.Guest] = h.Tasks.Begin(func() { h.lookUp(a) })
+		h.queue.looking[t] = h.Tasks.Begin(func() { h.lookUp(a) })
 	}
 	return false
 }
@@ -132,7 +156,7 @@ func (h *Host) lookUp(a pact.Assignment) {
 	up := false
 	for !up {
 		now, ok := h.guest(a.Guest)
-		if !ok || now.Created != a.Created || !now.Runs() || now.IsGone(now.Primary) {
+		if !ok || tenureOf(now) != tenureOf(a) || !now.Runs() || now.IsGone(now.Primary) {
 			break
 		}
 		up = h.IsUp(now, time.Since(began))
@@ -141,9 +165,9 @@ func (h *Host) lookUp(a pact.Assignment) {
 		}
 	}
 	h.queue.mu.Lock()
-	delete(h.queue.looking, a.Guest)
+	delete(h.queue.looking, tenureOf(a))
 	if up {
-		h.queue.up[a.Guest] = a.Created
+		h.queue.up[a.Guest] = tenureOf(a)
 	}
 	waiting := slices.Collect(maps.Keys(h.queue.waiting))
 	h.queue.mu.Unlock()

@@ -43,7 +43,8 @@ type stopping struct {
 	extends  bool          // nobody has said how long the guest may take: it has longer while it is at work
 	most     time.Duration // but no longer than this; 0: without end
 	effort   effort
-	told     bool // people know that it has longer
+	unbooted time.Time // when the stop found the guest waiting to restart; zero: it did not
+	told     bool      // people know that it has longer
 }
 
 // stopStep is the next thing to do to stop a guest.
@@ -104,6 +105,9 @@ func (s *stopping) next(now time.Time, allowed time.Duration) stopStep {
 // forcedReason explains a stop that has come to stopKills.
 func (s *stopping) forcedReason() string {
 	waited := s.killed.Sub(s.began).Round(time.Second)
+	if !s.unbooted.IsZero() {
+		return "it was powered off while it waited to restart"
+	}
 	if s.byForce || s.pressed.IsZero() || waited == 0 {
 		return "it was forced off on request"
 	}

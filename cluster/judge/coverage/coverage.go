@@ -17,9 +17,10 @@ type Coverage struct {
 	// Starting says that the guest was ordered to start a moment ago, and does not run yet. If it never does, it was down since.
 	Starting           bool  `json:"starting,omitempty"`
 	ProtectedSeconds   int64 `json:"protected_seconds"`
-	UnprotectedSeconds int64 `json:"unprotected_seconds"` // it ran, and a takeover would have failed
-	DownSeconds        int64 `json:"down_seconds"`        // it should have run, and did not
-	UnknownSeconds     int64 `json:"unknown_seconds"`     // no member saw it
+	MirroredSeconds    int64 `json:"mirrored_seconds,omitempty"` // it was in mirror mode, and a takeover would have restarted it
+	UnprotectedSeconds int64 `json:"unprotected_seconds"`        // it ran, and a takeover would have failed
+	DownSeconds        int64 `json:"down_seconds"`               // it should have run, and did not
+	UnknownSeconds     int64 `json:"unknown_seconds"`            // no member saw it
 	// MaintenanceSeconds are those of UnprotectedSeconds in which a host of the guest was in maintenance.
 	MaintenanceSeconds int64 `json:"maintenance_seconds,omitempty"`
 	// DisputedSeconds are those of UnprotectedSeconds and DownSeconds in which other members, which could see the guest as well, saw a better state.
@@ -61,6 +62,7 @@ type Timeline struct {
 // The states of a span.
 const (
 	Protected   = "protected"
+	Mirrored    = "mirrored"
 	Unprotected = "unprotected"
 	Down        = "down"
 	Stopped     = "stopped" // it was not meant to run

@@ -60,14 +60,15 @@ func (l Look) Worse(o Look) bool { return weight(l.State) > weight(o.State) }
 
 // Codes of causes for which there is no reason in package health.
 const (
-	OneHost    = "one-host"
-	Filling    = "filling"
-	NoReplica  = "no-replica"
-	NotStarted = "starting"
-	InDoubt    = "deciding"
-	AllOff     = "hosts-off"
-	Maintained = "maintenance"
-	Other      = "other"
+	OneHost      = "one-host"
+	Filling      = "filling"
+	NoReplica    = "no-replica"
+	OnlyMirrored = "only-mirrored"
+	NotStarted   = "starting"
+	InDoubt      = "deciding"
+	AllOff       = "hosts-off"
+	Maintained   = "maintenance"
+	Other        = "other"
 )
 
 // See makes a look out of what a member knows. host is that member, majority says whether it reaches one, hears whether another member answers it, and
@@ -88,12 +89,22 @@ func See(a pact.Assignment, h health.Health, host string, majority bool, hears f
 		l.State, l.Code, l.Text = Down, string(a.Halted), "it "+a.Halted.Text()
 		return l
 	}
+	if r := h.Restart; r != nil && h.State != health.Stopping {
+		l.State, l.Code, l.Host, l.Since = Down, r.Code, r.Host, r.Since.Time
+		l.Text = "it was restarting on " + r.Host + " after a failover, and had lost its memory and connections"
+		return l
+	}
 	switch h.State {
 	case health.Stopped, health.Stopping, health.Suspending, health.Suspended:
 		l.State = Stopped
 		return l
 	case health.Protected, health.Switching:
 		l.State = Protected
+		return l
+	case health.Mirrored:
+		if l.State = Mirrored; a.Degraded() { // that counts against its objective
+			l.State, l.Code, l.Text = Unprotected, OnlyMirrored, "it was only mirrored, and a failover would have restarted it"
+		}
 		return l
 	case health.Unknown:
 		l.State = Unknown

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 )
 
 // Event is a line of a member's event log, as far as it tells what became of a guest.
@@ -72,6 +74,9 @@ func (e *Event) restoration() string {
 func (e *Event) suspends() bool { return e.Kind == stopped && e.Detail["suspended"] == true }
 func (e *Event) resumes() bool  { return e.Kind == started && e.Detail["resumed"] == true }
 
+// restarts reports a failover to a mirror.
+func (e *Event) restarts() bool { return e.Kind == takeover && e.Detail["restarted"] == true }
+
 // isMove says that a host has found the guest better off on the other one, and gives it away.
 func (e *Event) isMove() bool {
 	return (e.Kind == fault || e.Kind == roleChange) && e.text("to") != "" && e.text("reason") != "" && e.text("what") != ""
@@ -96,6 +101,10 @@ func (e *Event) mark() string {
 		return "crashed: " + e.text("reason")
 	case e.Kind == stands:
 		return "paused: " + e.text("reason")
+	case e.Kind == protects && e.Detail["mirrored"] == true:
+		return "mirrored: " + health.MirrorPromise(e.Host, e.host("replica"))
+	case e.restarts():
+		return "restarted on " + e.Host + " after a failover"
 	case e.Kind == protects && e.host("replica") != "":
 		return fmt.Sprintf("protected: %s holds its replica", e.host("replica"))
 	case e.Kind == goesSolo:

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 )
 
 // Stretch is a time in which nothing changed, with the look that counts.
@@ -165,7 +167,7 @@ func judge(now []seen) Stretch {
 	}
 	worst := slices.MaxFunc(could, worse)
 	out := Stretch{Look: worst.Look}
-	if missed := slices.MaxFunc(now, worse); missed.State == Down && worst.State == Protected && worst.runsIt() && !slices.ContainsFunc(could, func(s seen) bool { return s.member != worst.member }) {
+	if missed := slices.MaxFunc(now, worse); missed.State == Down && (worst.State == Protected || worst.State == Mirrored) && worst.runsIt() && !slices.ContainsFunc(could, func(s seen) bool { return s.member != worst.member }) {
 		out.Look = missed.Look // it ran, and a host that nobody hears has nobody's protection
 		out.State, out.Primary, out.Replica = Unprotected, worst.Primary, worst.Replica
 	}
@@ -209,7 +211,7 @@ func settle(all []Stretch) []Stretch {
 		mistaken := all[i].without != nil && (i == 0 || weight(all[i-1].State) < weight(all[i].State)) && (j == len(all) || weight(all[j].State) < weight(all[j-1].State))
 		for k := range all[i:j] {
 			s := &all[i+k]
-			if mistaken {
+			if mistaken && s.Code != health.Restarting { // a short restart may be over before the others look
 				s.Look = s.without.Look
 			}
 			s.Told, s.Against = nil, nil
@@ -219,7 +221,7 @@ func settle(all []Stretch) []Stretch {
 }
 
 func (s seen) runsIt() bool {
-	return s.Primary == s.member && (s.State == Protected || s.State == Unprotected)
+	return s.Primary == s.member && (s.State == Protected || s.State == Mirrored || s.State == Unprotected)
 }
 
 // worse orders what members saw at one moment by what counts.
@@ -228,7 +230,7 @@ func worse(a, b seen) int {
 }
 
 func weight(state string) int {
-	return slices.Index([]string{Stopped, Protected, Unprotected, Down}, state)
+	return slices.Index([]string{Stopped, Protected, Mirrored, Unprotected, Down}, state)
 }
 
 // fill judges the times that no member saw, which have one stretch each. A stopped guest stays so, because only members can start it. One whose hosts

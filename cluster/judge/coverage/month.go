@@ -74,6 +74,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 	})
 	c.DisputedSeconds = whole(total)
 	c.ProtectedSeconds, c.UnprotectedSeconds = whole(times[Protected]), whole(times[Unprotected])
+	c.MirroredSeconds = whole(times[Mirrored])
 	c.DownSeconds, c.UnknownSeconds = whole(times[Down]), whole(times[Unknown])
 	return c
 }

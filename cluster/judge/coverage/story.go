@@ -133,6 +133,9 @@ func (s *Scene) ranOn(at time.Time, but string) string {
 
 // noticed says what the change was for the guest and its users.
 func noticed(e Event) string {
+	if e.restarts() {
+		return "The guest restarted from its mirrored disks: it kept every acknowledged write, and lost its memory and open connections."
+	}
 	switch e.Kind {
 	case takeover, switchover:
 		return "The guest paused briefly and kept its memory, disks and open connections."
@@ -173,6 +176,8 @@ func (s *Scene) present(events []Event, last int) []string {
 			}
 		}
 		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), "No action is needed."}
+	case health.Mirrored:
+		return []string{fmt.Sprintf("It is mirrored: %s.", s.Now.Detail)}
 	case health.Stopped:
 		if s.Halted {
 			return []string{"It stopped unexpectedly.", "Action needed: start it, or stop it to confirm that it stays off."}

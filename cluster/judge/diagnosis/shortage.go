@@ -19,6 +19,22 @@ type Memory struct {
 	Kills            uint64 // processes that were killed for want of memory, the host's or a control group's
 }
 
+// Without returns the memory less some reserved bytes.
+func (m Memory) Without(reserved uint64) Memory {
+	if m.Available > 0 {
+		m.Available -= min(m.Available-1, reserved>>10) // 0 would mean that it is not known
+	}
+	return m
+}
+
+// ShortOf says that the bytes reserved for restarts of mirrored guests are not available, or "".
+func (m Memory) ShortOf(reserved uint64) string {
+	if m.Total == 0 || reserved>>10 <= m.Available {
+		return ""
+	}
+	return fmt.Sprintf("mirrored guests need %d MiB of memory to restart here, but %d are available: free memory, or move their replicas", reserved>>20, m.Available>>10)
+}
+
 // Spare is how many bytes the host can give to something that guests can do without. It keeps clear of the warning by twice as much again.
 func (m Memory) Spare() (bytes uint64, known bool) {
 	return (m.Available - min(m.Available, 3*m.Total/lowMemory)) << 10, m.Total != 0

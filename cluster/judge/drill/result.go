@@ -32,6 +32,8 @@ type Result struct {
 	// Attempt counts the tries of a scheduled drill from 1; 0: it is never retried. Tenure is the guest's when it began.
 	Attempt int       `json:"attempt,omitempty"`
 	Tenure  pact.Term `json:"tenure,omitempty"`
+	// Booted says that the guest was mirrored: the fork boots from its disks, and no responses are compared.
+	Booted bool `json:"booted,omitempty"`
 	// CopiedPercent is how much of its memory the fork has.
 	CopiedPercent int `json:"copied_percent"`
 	// CopySeconds is the time until the fork ran. A takeover does not need it.
@@ -72,11 +74,26 @@ func (r *Result) ComparedPercent() int {
 	return int(100 * r.Comparison.Seconds / float64(r.Request.CompareSeconds))
 }
 
+// BootWords describe a drill that is Booted.
+func (r *Result) BootWords() string {
+	const booted = "the fork booted from the mirrored disks"
+	if r.Request.CompareSeconds > 0 {
+		return booted + ", so responses were not compared"
+	}
+	return booted
+}
+
 // Words say how the drill is, for people.
 func (r *Result) Words() string {
 	where := "on " + r.Host
 	if r.Epoch != 0 {
 		where = fmt.Sprintf("with epoch %d %s", r.Epoch, where)
+	}
+	switch {
+	case r.Booted && r.State == Copying:
+		return fmt.Sprintf("running %s: the fork is about to boot", where)
+	case r.Booted && r.State == Passed:
+		return fmt.Sprintf("passed %s: the application responded after %.3f s; %s", where, r.Answered(), r.BootWords())
 	}
 	switch r.State {
 	case Copying:

@@ -79,6 +79,8 @@ type Move struct {
 	From  string    `json:"from,omitempty"` // host
 	To    string    `json:"to"`
 	Basis Basis     `json:"basis"`
+	// Restarted says that the guest was mirrored and lost its memory. Basis then covers only its disks, and GapUS is not its downtime.
+	Restarted bool `json:"restarted,omitempty"`
 	// GapUS is the sum of the phases that were measured.
 	GapUS          int64    `json:"gap_us,omitempty"`
 	Drill          string   `json:"drill,omitempty"`
@@ -282,18 +284,26 @@ func (j *joint) loser(e *audit.Event) {
 	}
 }
 
+// ordered finds the switchover that e has requested in a term. Up to two mode changes precede that of a mirrored guest.
+func (j *joint) ordered(e *audit.Event, term pact.Term, fits func(*move) bool) *move {
+	if e.Detail["mirrored"] != true {
+		return j.find(term+1, fits)
+	}
+	return cmp.Or(j.find(term+1, fits), j.find(term+2, fits), j.find(term+3, fits))
+}
+
 // cause takes what has led to a move. Of several orders the last one counts: those before it have failed.
 func (j *joint) cause(e *audit.Event) {
 	term := pact.Term(e.Term)
 	switch {
 	case e.Kind == audit.Operator:
 		o, _ := read[Order](e)
-		if m := j.find(o.Term+1, func(m *move) bool { return m.kind == Switchover && m.To == o.To && m.near(e) }); m != nil {
+		if m := j.ordered(e, o.Term, func(m *move) bool { return m.kind == Switchover && m.To == o.To && m.near(e) }); m != nil {
 			delete(j.used, m.order)
 			m.order, m.Drill, j.used[e] = e, o.Drill, true
 		}
 	case movesGuest(e):
-		if m := j.find(term+1, func(m *move) bool { return m.kind == Switchover && m.From == e.Host && m.near(e) }); m != nil && m.order == nil {
+		if m := j.ordered(e, term, func(m *move) bool { return m.kind == Switchover && m.From == e.Host && m.near(e) }); m != nil && m.order == nil {
 			m.order = e
 		}
 	case e.Kind == audit.Surrender:
@@ -312,6 +322,7 @@ func (j *joint) cause(e *audit.Event) {
 // judge sets the records beside each other.
 func (m *move) judge() {
 	s, l, d := m.Survivor, m.Loser, m.Decision
+	m.Restarted = s != nil && s.Restarted || d != nil && d.Restarted || m.ran != nil && m.ran.Detail["restarted"] == true
 	if s != nil {
 		if s.Epoch != s.Acked {
 			m.contradicted(nil, "%s had acknowledged epoch %d, but resumed from epoch %d.", m.To, s.Acked, s.Epoch)

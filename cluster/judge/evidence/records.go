@@ -66,13 +66,14 @@ type Loser struct {
 
 // Decision is the witness's record of an entry of Raft's log that has changed who may run the guest.
 type Decision struct {
-	Index   uint64     `json:"index"`
-	Change  pact.Kind  `json:"change"`
-	Mode    pact.Mode  `json:"mode"`
-	Primary string     `json:"primary"`
-	From    string     `json:"from_primary"`
-	Epoch   pact.Epoch `json:"epoch,omitempty"` // as the process that asked has named it
-	Reason  string     `json:"reason,omitempty"`
+	Index     uint64     `json:"index"`
+	Change    pact.Kind  `json:"change"`
+	Mode      pact.Mode  `json:"mode"`
+	Primary   string     `json:"primary"`
+	From      string     `json:"from_primary"`
+	Epoch     pact.Epoch `json:"epoch,omitempty"` // as the process that asked has named it
+	Reason    string     `json:"reason,omitempty"`
+	Restarted bool       `json:"restarted,omitempty"` // the new primary was a mirror
 }
 
 // moves says that the guest goes on on another host. Of an entry that the witness knows from a snapshot only, nobody can tell that.
@@ -82,10 +83,11 @@ func (d *Decision) moves() bool {
 
 // Order is the record of an operator's order for a switchover.
 type Order struct {
-	From  string    `json:"from"`
-	To    string    `json:"to"`
-	Term  pact.Term `json:"from_term"`
-	Drill string    `json:"drill,omitempty"` // it is a test, in the operator's words
+	From     string    `json:"from"`
+	To       string    `json:"to"`
+	Term     pact.Term `json:"from_term"`
+	Drill    string    `json:"drill,omitempty"`    // it is a test, in the operator's words
+	Mirrored bool      `json:"mirrored,omitempty"` // mode changes may precede the switchover
 }
 
 // Detail is the record as the event log has it.

@@ -19,6 +19,9 @@ func (e Entry) What() string {
 	if e.Kind == Switchover && e.Test {
 		return "switchover (test)"
 	}
+	if e.Move != nil && e.Move.Restarted {
+		return "failover (restart)"
+	}
 	if e.Kind == Takeover {
 		return "failover"
 	}
@@ -66,6 +69,11 @@ var claims = map[Basis]string{
 	Contradicted: "THE RECORDS CONTRADICT EACH OTHER",
 }
 
+var restartClaims = map[Basis]string{
+	Measured: "restarted, memory and connections lost, acknowledged writes kept (measured)",
+	Rule:     "restarted, memory and connections lost, acknowledged writes kept (by design, not measured)",
+}
+
 // entry tells a move. read are the members whose logs were there.
 func (m *move) entry(guest string, read []string) Entry {
 	e := Entry{Kind: m.kind, At: m.at, Move: &m.Move, Test: m.Drill != ""}
@@ -74,7 +82,9 @@ func (m *move) entry(guest string, read []string) Entry {
 	if m.From != "" {
 		way = "from " + m.From + " " + way
 	}
-	if m.Survivor != nil {
+	if m.Restarted {
+		result = cmp.Or(restartClaims[m.Basis], result)
+	} else if m.Survivor != nil {
 		result += ", gap " + took(m.GapUS)
 	}
 	e.Outcome = way + ": " + result
@@ -145,11 +155,15 @@ func (m *move) decided() string {
 }
 
 func (m *move) survived(read []string) string {
+	how := "resumed"
+	if m.Restarted {
+		how = "booted with its disks"
+	}
 	switch s := m.Survivor; {
 	case s != nil:
-		return fmt.Sprintf("%s had last acknowledged epoch %d, and the guest resumed from epoch %d (digest %s).", m.To, s.Acked, s.Epoch, s.Digest)
+		return fmt.Sprintf("%s had last acknowledged epoch %d, and the guest %s from epoch %d (digest %s).", m.To, s.Acked, how, s.Epoch, s.Digest)
 	case m.ran != nil:
-		return fmt.Sprintf("The guest resumed on %s from epoch %s. That process recorded no details: it ran an earlier version, or exited immediately.", m.To, plain.Value(m.ran.Detail["epoch"]))
+		return fmt.Sprintf("The guest %s on %s from epoch %s. That process recorded no details: it ran an earlier version, or exited immediately.", how, m.To, plain.Value(m.ran.Detail["epoch"]))
 	case !slices.Contains(read, m.To):
 		return fmt.Sprintf("The log of %s is not available.", m.To)
 	}
@@ -183,6 +197,14 @@ func (m *move) lost(read []string) string {
 }
 
 func (m *move) loss() string {
+	const memory = "The guest's memory, with all that it had not written to disk. "
+	switch {
+	case m.Restarted && m.Basis == Measured:
+		return memory + fmt.Sprintf("No acknowledged write, by measurement: its disks are those of epoch %d, and no output of a later epoch had left %s.", m.Survivor.Epoch, m.From)
+	case m.Restarted && m.Basis == Rule:
+		return memory + fmt.Sprintf("No acknowledged write, by design: a primary releases no output before its mirror has the preceding writes. "+
+			"This is not a measurement: no record shows what %s had released.", m.old())
+	}
 	switch m.Basis {
 	case Measured:
 		return fmt.Sprintf("None, by measurement: the guest resumed from epoch %d, and no output of a later epoch had left %s. The guest kept all state that clients had seen.", m.Survivor.Epoch, m.From)
@@ -224,6 +246,9 @@ func (m *move) gap() string {
 	case s.Resent == 0:
 		more += " The last phase includes any time in which the guest had nothing to send."
 	}
+	if m.Restarted {
+		more += " The outage lasted until the guest had booted: `pollux report` counts that as downtime."
+	}
 	return fmt.Sprintf("%s from %s to %s, on the clock of %s: %s.%s", took(m.GapUS), from, to, m.To, strings.Join(phases, ", "), more)
 }
 
@@ -239,6 +264,9 @@ func (m *move) repeated() string {
 }
 
 func (m *move) clients() string {
+	if m.Restarted {
+		return "They lost their connections, and could reconnect once the guest had booted."
+	}
 	if m.Survivor == nil || m.Basis == Contradicted {
 		return ""
 	}

@@ -23,22 +23,23 @@ import (
 const (
 	Stopped     = "stopped"
 	Stopping    = "stopping"
-	Suspending  = "suspending"  // it stands still, and its memory is being saved
-	Suspended   = "suspended"   // a host has its memory in a file, and can resume it
-	Starting    = "starting"    // it should run, and a host is about to start it
-	Solo        = "solo"        // it runs, and has no replica
-	Syncing     = "syncing"     // solo, while a replica is being filled
-	Deciding    = "deciding"    // it waits for Raft's word
-	Switching   = "switching"   // the roles are being exchanged
-	Protected   = "protected"   // it runs, and a takeover would succeed now
-	Unprotected = "unprotected" // it runs and is mirrored, and a takeover would fail now
-	Down        = "down"        // it should run, and nobody that answers runs it or is about to
-	Lost        = "lost"        // the same, and no disk copy that answers is known to be the current one
-	Unknown     = "unknown"     // nobody that answers runs it, and this member is cut off from the majority: others may know better
+	Suspending  = "suspending"      // it stands still, and its memory is being saved
+	Suspended   = "suspended"       // a host has its memory in a file, and can resume it
+	Starting    = "starting"        // it should run, and a host is about to start it
+	Solo        = "solo"            // it runs, and has no replica
+	Syncing     = "syncing"         // solo, while a replica is being filled
+	Deciding    = "deciding"        // it waits for Raft's word
+	Switching   = "switching"       // the roles are being exchanged
+	Protected   = "protected"       // it runs, and a takeover would succeed now
+	Mirrored    = link.ModeMirrored // it runs, and a takeover would now restart it from the replica's disks
+	Unprotected = "unprotected"     // it runs and has a replica, and a takeover would fail now
+	Down        = "down"            // it should run, and nobody that answers runs it or is about to
+	Lost        = "lost"            // the same, and no disk copy that answers is known to be the current one
+	Unknown     = "unknown"         // nobody that answers runs it, and this member is cut off from the majority: others may know better
 )
 
 // States are all of them.
-var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Unprotected, Down, Lost, Unknown}
+var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Mirrored, Unprotected, Down, Lost, Unknown}
 
 // Reason is one cause for which a guest is not as it should be.
 type Reason struct {
@@ -89,6 +90,7 @@ const (
 	HostFenced   = "host-fenced"    // the replica's host is being switched off by another member
 	NoMedium     = "no-medium"      // the replica's host has not got the medium that is in the guest's drive
 	Unfit        = "unfit"          // the replica's host could not go on with the guest
+	Restarting   = "restarting"     // the guest has failed over to its mirror, and is not up yet
 	OneHost      = "one-host"       // the guest has no second host
 )
 
@@ -121,8 +123,9 @@ type Host struct {
 
 // Process is a data-plane process. Status is nil while it has not said anything.
 type Process struct {
-	Party  pact.Party
-	Status *link.Status
+	Party   pact.Party
+	Status  *link.Status
+	Mirrors bool // it supports mirror mode
 }
 
 // IsDown says of a state that nobody runs the guest, as far as the member knows that was asked, and that nobody is about to.
@@ -138,6 +141,10 @@ type Health struct {
 	// Against are all reasons for which a takeover would fail now, at once. A guest without a replica has more of them than those that keep
 	// the replica away: what would spoil the takeover afterwards is among them.
 	Against []Reason
+	// Restart is set from a failover to a mirror until the guest is up again.
+	Restart *Reason
+	// Copy is set while a mirrored guest's memory is being copied.
+	Copy *MemoryCopy
 
 	doing string // what happens now, where there is no reason to tell
 }
@@ -195,9 +202,9 @@ func (f *Facts) majority(without string) bool { return f.votes(without).Decide()
 
 // Judge decides.
 func Judge(f Facts) Health {
-	h := Health{State: f.state()}
+	h := Health{State: f.state(), Restart: f.restart(), Copy: f.memoryCopy()}
 	switch h.State {
-	case Protected:
+	case Protected, Mirrored:
 		if h.Reasons = f.spoils(); len(h.Reasons) > 0 {
 			h.State = Unprotected
 		}
@@ -251,6 +258,8 @@ func (f *Facts) state() string {
 			return Unknown
 		}
 		return Down
+	case f.knows(link.FactAwaitsBoot) != nil:
+		return Starting
 	case f.says(a.Replica) == Deciding:
 		return Deciding // the replica has lost its primary, and asks for the guest
 	}
@@ -259,7 +268,7 @@ func (f *Facts) state() string {
 	case Syncing, Deciding, Switching:
 		return mode
 	}
-	return string(a.Mode)
+	return string(a.ReportedMode())
 }
 
 // starts is the state of a guest that has no processes and is meant to run: the host with its current disk is about to start it.
@@ -328,7 +337,7 @@ func (f *Facts) spoils() []Reason {
 // against are the reasons of a guest that has a replica, else these and what would spoil a takeover once it has one.
 func (f *Facts) against(h Health) []Reason {
 	a := f.Guest
-	if h.State == Protected || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
+	if CanFailOver(h.State) || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
 		return h.Reasons
 	}
 	all := slices.Clone(h.Reasons)
@@ -533,7 +542,10 @@ func (h Health) wrong(a pact.Assignment) string {
 		return fmt.Sprintf("guest %s is down", a.Guest)
 	case h.State == Unknown:
 		return fmt.Sprintf("the state of guest %s is unknown to this member", a.Guest)
-	case h.State != Protected && len(a.Spec.Hosts) > 1, h.State == Starting && len(h.Reasons) > 0:
+	case AsConfigured(&a, h.State):
+	case a.Spec.Mode == pact.Mirror && len(a.Spec.Hosts) > 1:
+		return fmt.Sprintf("guest %s is not mirrored (%s)", a.Guest, h.State)
+	case len(a.Spec.Hosts) > 1, h.State == Starting && len(h.Reasons) > 0:
 		return fmt.Sprintf("guest %s is not protected (%s)", a.Guest, h.State)
 	}
 	return ""

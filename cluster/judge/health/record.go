@@ -17,7 +17,7 @@ func (r *Record) Look(h Health, now, lasting int64) (failed, mended bool) {
 	for _, x := range h.Reasons {
 		reasons = append(reasons, x.Code+" "+x.Host)
 	}
-	if h.State == Protected {
+	if CanFailOver(h.State) {
 		reasons = nil // what is told of a protected guest does not keep it from being taken over
 	}
 	if !slices.Equal(reasons, r.reasons) {
@@ -28,7 +28,7 @@ func (r *Record) Look(h Health, now, lasting int64) (failed, mended bool) {
 	case len(reasons) > 0:
 		r.written = reasons
 		return true, false
-	case h.State == Protected:
+	case CanFailOver(h.State):
 		r.written = nil
 		return false, true
 	}

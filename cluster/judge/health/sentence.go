@@ -17,16 +17,7 @@ func (f *Facts) running() *link.Status {
 }
 
 // knows is a fact of that process; nil: it does not tell one of that kind.
-func (f *Facts) knows(kind string) *link.Fact {
-	s := f.running()
-	if s == nil {
-		return nil
-	}
-	if i := slices.IndexFunc(s.Facts, func(o link.Fact) bool { return o.Kind == kind }); i >= 0 {
-		return &s.Facts[i]
-	}
-	return nil
-}
+func (f *Facts) knows(kind string) *link.Fact { return f.running().Fact(kind) }
 
 // causes adds to reasons what the guest's processes know of why it is not protected. A host that is named already has a weightier reason than
 // that no stream leads to it: whoever has no kernel for the guest takes no stream either.
@@ -68,6 +59,9 @@ func (f *Facts) copies() (all []Process) {
 // blocked is what keeps the host that is to start the guest from that. The others only say that it is not theirs to start.
 func (f *Facts) blocked() []Reason {
 	host := Starter(f.Guest, f.answers)
+	if f.knows(link.FactAwaitsBoot) != nil {
+		host = f.Guest.Primary.Host
+	}
 	if h := f.Hosts[host]; h.Note != "" {
 		return []Reason{{Code: NotStarted, Host: host, Text: host + ": " + h.Note, Since: h.NoteSince}}
 	}
@@ -77,6 +71,9 @@ func (f *Facts) blocked() []Reason {
 // doing says what happens to a guest that nothing hinders, and that is not as it should be yet.
 func (f *Facts) doing(state string) string {
 	a := f.Guest
+	if state == Mirrored {
+		return f.mirrored()
+	}
 	if s := f.running(); s != nil && s.Facts == nil && s.Detail != "" {
 		return s.Detail // until level 2: a process may tell no facts, but a sentence
 	}
@@ -103,7 +100,7 @@ func (f *Facts) doing(state string) string {
 		if a.Suspended.Stands() {
 			return "it is about to be resumed"
 		}
-		if a.CurrentDisk.Host != "" {
+		if a.CurrentDisk.Host != "" && f.restart() == nil {
 			return a.Booter(f.answers) + " is about to start it"
 		}
 	}
@@ -128,6 +125,10 @@ func (f *Facts) detail(h Health) string {
 		add(r.text(false))
 	}
 	add(h.doing)
+	if h.Restart != nil {
+		add(h.Restart.text(false))
+	}
+	add(f.pendingMirror())
 	for _, text := range f.savedMemory() {
 		add(text)
 	}

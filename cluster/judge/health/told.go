@@ -91,6 +91,8 @@ func word(f link.Fact, on string) told {
 		return also("the guest is waiting for the replica to catch up")
 	case link.FactStream:
 		return told{}
+	case link.FactMemoryCopy, link.FactSwitchover, link.FactFallback, link.FactNoMirror, link.FactAwaitsBoot, link.FactBooting:
+		return told{} // see mirror.go
 	}
 	return also("%s", f.Text)
 }

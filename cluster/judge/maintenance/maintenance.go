@@ -127,6 +127,9 @@ func (f *Facts) judge(a pact.Assignment) Fate {
 		if why := f.Closed(a.Replica.Host); why != "" {
 			return Fate{Problem: why}
 		}
+		if a.Mirrored {
+			return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host+" once its memory is copied")
+		}
 		return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host)
 	case mirrored && a.Replica.Host == f.Host:
 		return f.copied(a, a.Primary.Host, "stays on "+a.Primary.Host)

@@ -87,7 +87,9 @@ func IsAlone(a *pact.Assignment) bool { return len(a.Spec.Hosts) < 2 }
 
 // IsAtRisk says that a guest should run, and does not or would not survive the loss of its host. Cluster.AtRisk also has guests that need more than
 // their replica to go on.
-func IsAtRisk(a *pact.Assignment, state string) bool { return Counts(a) && state != health.Protected }
+func IsAtRisk(a *pact.Assignment, state string) bool {
+	return Counts(a) && !health.AsConfigured(a, state)
+}
 
 // Judge answers for all guests and machines.
 func Judge(f Facts) Cluster {
@@ -234,6 +236,8 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 	switch {
 	case o.Ready:
 		o.Sentence = fmt.Sprintf("%s takes over if %s is lost.", g.Guest.Replica.Host, g.Guest.Primary.Host)
+	case g.Health.State == health.Mirrored:
+		o.Restarts, o.Sentence = true, fmt.Sprintf("Mirrored: %s.", health.MirrorPromise(g.Guest.Primary.Host, g.Guest.Replica.Host))
 	case health.Rests(g.Health.State):
 		o.Sentence = fmt.Sprintf("It is %s.", g.Health.State)
 	case g.down():
@@ -275,7 +279,7 @@ func (f *Facts) spare(without string) bool {
 func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 	l := Loss{Member: m.Name}
 	decides := f.majority(m.Name)
-	counted := 0
+	counted, degraded := 0, false
 	var wait []string // they can't start without it
 	for _, g := range on {
 		if g.waits() {
@@ -290,14 +294,19 @@ func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 			continue
 		}
 		counted++
-		if primary && g.Health.State != health.Protected || !primary && g.Guest.Mode == pact.Protected && !decides {
+		if primary && g.Health.State == health.Mirrored {
+			l.Restarts, degraded = append(l.Restarts, g.Guest.Guest), degraded || g.Guest.Degraded()
+		}
+		if primary && !health.CanFailOver(g.Health.State) || !primary && g.Guest.Mode == pact.Protected && !decides {
 			l.Guests = append(l.Guests, g.Guest.Guest)
 		}
 	}
-	l.Harmless = len(l.Guests) == 0 && (decides || !f.majority(""))
+	l.Harmless = len(l.Guests) == 0 && !degraded && (decides || !f.majority(""))
 	switch {
 	case len(l.Guests) > 0:
 		l.Sentence = fmt.Sprintf("%s would not survive the loss of %s.", count(len(l.Guests), l.Guests[0]), m.Name)
+	case len(l.Restarts) > 0:
+		l.Sentence = fmt.Sprintf("%s would restart after the loss of %s; all other running guests continue.", count(len(l.Restarts), l.Restarts[0]), m.Name)
 	case !l.Harmless:
 		l.Sentence = fmt.Sprintf("Without %s there is no quorum: guests keep running, but can't fail over.", m.Name)
 	case !m.Answers && f.misses(m):
@@ -325,7 +334,7 @@ func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 // misses says whether a guest lacks protection that a member would give: by a copy, or by its vote.
 func (f *Facts) misses(m Member) bool {
 	return slices.ContainsFunc(f.Guests, func(g GuestFacts) bool {
-		return Counts(&g.Guest) && g.runs() && !IsAlone(&g.Guest) && g.Health.State != health.Protected && (m.Voter || slices.Contains(g.Guest.Spec.Hosts, m.Name))
+		return Counts(&g.Guest) && g.runs() && !IsAlone(&g.Guest) && !health.CanFailOver(g.Health.State) && (m.Voter || slices.Contains(g.Guest.Spec.Hosts, m.Name))
 	})
 }
 
@@ -343,7 +352,7 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 			})
 		case a.Primary.Host != m.Name:
 			left = append(left, a.Guest)
-		case g.Health.State == health.Protected:
+		case health.CanFailOver(g.Health.State):
 			h.Moves = append(h.Moves, a.Guest)
 		case IsAlone(&a):
 			h.Reasons = append(h.Reasons, health.Reason{
@@ -351,7 +360,7 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 			})
 		default:
 			h.Reasons = append(h.Reasons, health.Reason{
-				Code: GuestStays, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and can't move", a.Guest), Remedy: "wait until it is protected, or stop it first",
+				Code: GuestStays, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and can't move", a.Guest), Remedy: "wait until its replica is ready, or stop it first",
 			})
 		}
 	}
@@ -386,7 +395,8 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 
 // sentence is the most important thing: what does not run, what the next loss would take, else that all is well.
 func (f *Facts) sentence(c Cluster) string {
-	var down, unknown, starting, alone, lossy, runs []string
+	var down, unknown, starting, alone, lossy, degraded, runs []string
+	var mirrored []*pact.Assignment
 	risk := map[string]bool{}
 	for _, name := range c.AtRisk {
 		risk[name] = true
@@ -404,10 +414,15 @@ func (f *Facts) sentence(c Cluster) string {
 			starting = append(starting, name)
 		default:
 			runs = append(runs, name)
-			if IsAlone(&g.Guest) {
+			switch isMirrored := g.Health.State == health.Mirrored; {
+			case IsAlone(&g.Guest):
 				alone = append(alone, name)
-			} else if risk[name] {
+			case isMirrored && g.Guest.Degraded():
+				degraded = append(degraded, name)
+			case risk[name]:
 				lossy = append(lossy, name)
+			case isMirrored:
+				mirrored = append(mirrored, &g.Guest)
 			}
 		}
 	}
@@ -425,6 +440,8 @@ func (f *Facts) sentence(c Cluster) string {
 			count(len(lossy), lossy[0]), f.whose(c.Losses, lossy), lower(count(len(alone), alone[0])), one(len(alone), "has", "have"))
 	case len(lossy) > 0:
 		return fmt.Sprintf("%s would not survive the loss of %s.", count(len(lossy), lossy[0]), f.whose(c.Losses, lossy))
+	case len(degraded) > 0:
+		return fmt.Sprintf("%s %s only mirrored for now, and would restart after the loss of a host.", count(len(degraded), degraded[0]), one(len(degraded), "is", "are"))
 	case len(alone) > 0:
 		return fmt.Sprintf("%s %s no second host.", count(len(alone), alone[0]), one(len(alone), "has", "have"))
 	case len(runs) == 0:
@@ -432,6 +449,8 @@ func (f *Facts) sentence(c Cluster) string {
 	}
 	well := fmt.Sprintf("All %d guests are protected", len(runs))
 	switch {
+	case len(mirrored) > 0:
+		well = withMirrored(len(runs)-len(mirrored), mirrored)
 	case len(runs) == 1:
 		well = fmt.Sprintf("Guest %s is protected", runs[0])
 	case len(runs) < len(f.Guests):
@@ -441,6 +460,18 @@ func (f *Facts) sentence(c Cluster) string {
 		well += ", but losing one more voter would lose quorum"
 	}
 	return well + "."
+}
+
+// withMirrored sums up healthy guests of which at least one is mirrored.
+func withMirrored(protected int, mirrored []*pact.Assignment) string {
+	text := fmt.Sprintf("%d guests are mirrored: they restart if their host is lost", len(mirrored))
+	if a := mirrored[0]; len(mirrored) == 1 {
+		text = fmt.Sprintf("Guest %s is mirrored: %s", a.Guest, health.MirrorPromise(a.Primary.Host, a.Replica.Host))
+	}
+	if protected == 0 {
+		return text
+	}
+	return fmt.Sprintf("%s %s protected, and %s", plain.Count(protected, "guest"), one(protected, "is", "are"), lower(text))
 }
 
 // whose names the one machine whose loss some guests would not survive, where it is one.

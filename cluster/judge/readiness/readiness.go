@@ -23,7 +23,8 @@ type Cluster struct {
 type Guest struct {
 	Name     string          `json:"name"`
 	State    string          `json:"state"`
-	Ready    bool            `json:"ready"` // a takeover would succeed now
+	Ready    bool            `json:"ready"`              // a takeover would succeed now, and keep memory and connections
+	Restarts bool            `json:"restarts,omitempty"` // it is mirrored: a takeover would restart it
 	Sentence string          `json:"sentence"`
 	Reasons  []health.Reason `json:"reasons,omitempty"` // all that are against it, at once
 	// Cautions are what a takeover would survive, and what should be mended all the same.
@@ -48,6 +49,8 @@ type Loss struct {
 	Harmless bool     `json:"harmless"`
 	Sentence string   `json:"sentence"`
 	Guests   []string `json:"guests,omitempty"` // that would not survive it
+	// Restarts are mirrored guests that would restart on another host.
+	Restarts []string `json:"restarts,omitempty"`
 	// Alone are guests that run there and have no second host.
 	Alone []string `json:"alone,omitempty"`
 }

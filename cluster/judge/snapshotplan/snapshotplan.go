@@ -89,7 +89,7 @@ func (p Plan) Words() string {
 // TakesMemory says whether the plan's snapshot of a guest gets its memory now. One that is meant to have a replica is not made to stand still while it
 // lacks that: it has trouble enough.
 func (p Plan) TakesMemory(a *pact.Assignment) bool {
-	return p.Memory && (a.Mode == pact.Protected || len(a.Spec.Hosts) == 1)
+	return p.Memory && (a.FaultTolerant() || len(a.Spec.Hosts) == 1)
 }
 
 // NamePrefix begins every Name.

@@ -130,6 +130,9 @@ func (c *Check) look() []alarms.Trouble {
 	}
 	add(alarms.FilesShort, "descriptors", watch.Descriptors())
 	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
+	if reserved := c.p.Keepers.ReservedMemory(""); reserved > 0 {
+		add(alarms.MemoryShort, "memory for restarts", watch.ReadMemory("/proc").ShortOf(reserved))
+	}
 	if why := logging.Stderr().Trouble(); why != "" {
 		add(alarms.LogLost, "log", "this daemon's log can't be written: "+why+"; check where its standard error goes, usually journald. Failovers are not delayed")
 	}

@@ -61,10 +61,11 @@ func (r *Assignments) event(d *consensus.Decision) audit.Event {
 			detail[key] = value
 		}
 	}
-	set("mode", string(d.Is.Mode), d.Is.Guest != "")
+	set("mode", string(d.Is.ReportedMode()), d.Is.Guest != "")
 	set("primary", d.Is.Primary.String(), d.Is.Runs())
 	set("replica", d.Is.Replica.String(), d.Is.Mode == pact.Protected)
-	set("from_mode", string(d.Was.Mode), d.Was.Guest != "")
+	set("restarted", true, d.Is.Restarts() && d.Is.Restarted == d.Is.Term)
+	set("from_mode", string(d.Was.ReportedMode()), d.Was.Guest != "")
 	set("from_term", uint64(d.Was.Term), d.Was.Guest != "")
 	set("from_primary", d.Was.Primary.String(), d.Was.Runs())
 	set("asked_by", d.Command.By.String(), !d.Command.By.IsZero())

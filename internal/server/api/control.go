@@ -39,9 +39,17 @@ var Switchover = declare(Declaration{
 		return nil, err
 	}
 	before, err := c.Control.CheckSwitchover(c.ctx, c.name)
-	c.before = before
+	if c.before = before; before.Mirrored && q.DryRun {
+		c.warn("the guest is mirrored: its memory is copied first, which can take minutes")
+	}
 	return func() error {
-		return c.await(c.Control.Switchover(c.ctx, c.name, q.Operator, q.Drill), switchoverWait, func(a pact.Assignment) bool {
+		err := c.Control.Switchover(c.ctx, c.name, q.Operator, q.Drill)
+		if err == nil && before.MayMirror() && wanted(q.Wait) {
+			ctx, cancel := c.deadline(noDeadline)
+			defer cancel()
+			return c.Control.AwaitMirrorSwitchover(ctx, before, switchoverWait)
+		}
+		return c.await(err, switchoverWait, func(a pact.Assignment) bool {
 			return a.Term > before.Term && a.Primary != before.Primary
 		})
 	}, err
@@ -50,17 +58,17 @@ var Switchover = declare(Declaration{
 var ProtectGuest = declare(Declaration{
 	Name: "protect", Route: "POST /api/v1/guests/{name}/protect", Summary: "Create a replica and wait until the guest is protected",
 	Roles: staff, Task: activity.Copy, goal: goalProtected,
-	Audit: logged("protect", "protected", "{guest}", opinfo.Forwarded|opinfo.Urgent),
+	Audit: logged("protect", "requested a replica of", "{guest}", opinfo.Forwarded|opinfo.Urgent),
 }, func(c *call, q *console.ProtectRequest, g *console.Guest) (action, error) {
 	_, err := c.Control.CheckProtect(c.ctx, c.name)
 	return func() error {
 		err := c.await(c.Control.Protect(c.ctx, c.name, q.Operator), protectWait, func(a pact.Assignment) bool {
-			return a.Mode == pact.Protected && len(a.Gone) == 0 || a.Mode == pact.Stopped
+			return a.Mode == pact.Protected && len(a.Gone) == 0 && !a.Degraded() || a.Mode == pact.Stopped
 		})
 		if err == nil {
 			err = c.describe(g)
 		}
-		if err == nil && wanted(q.Wait) && (g.Mode != pact.Protected || g.State == health.Unprotected || health.IsDown(g.State)) {
+		if err == nil && wanted(q.Wait) && (g.Assignment.Mode != pact.Protected || g.State == health.Unprotected || health.IsDown(g.State)) {
 			return console.Errorf(console.CodeUnprotected, "the guest is %s: %s", g.State, g.Detail)
 		}
 		return err
@@ -78,7 +86,7 @@ var RenewGuest = declare(Declaration{
 	return func() error {
 		was, err := c.Places.Renew(c.ctx, c.name, q.Operator)
 		return c.await(err, protectWait, func(a pact.Assignment) bool {
-			return a.Mode == pact.Protected && len(a.Gone) == 0 && a.Term > was.Term || a.Mode == pact.Stopped
+			return a.Mode == pact.Protected && len(a.Gone) == 0 && a.RoleChanges() > was.RoleChanges() || a.Mode == pact.Stopped
 		})
 	}, err
 })

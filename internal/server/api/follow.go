@@ -1,12 +1,14 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/move"
@@ -30,18 +32,22 @@ const (
 )
 
 // follow continues a recorded request as a task, until its goal is reached or a later command supersedes it. before is
-// the guest before the action. It reads only this member's state, and does not block.
+// the guest before the action. It does not block.
 func (s *Server) follow(r *http.Request, lane activity.Lane, g goal, before pact.Assignment) {
 	name, began := r.PathValue("name"), time.Now()
 	spec := lane.Task(operators.Recorded(r.Context()), name, "")
 	target, moving := s.d.Guests().Places.Moving(name)
+	elapsed := func() time.Duration { return time.Since(began) }
+	if g == goalSwitched && before.MayMirror() {
+		elapsed = s.d.Guests().Control.SwitchoverClock(context.WithoutCancel(r.Context()), before.Primary.Host, name)
+	}
 	check := func() (bool, error) {
 		document := s.d.Node().Document(move.Kind, name) // first: it is removed after the hosts are set
 		switch a, exists := s.d.Node().Guest(name); {
 		case !exists || a.Created != before.Created:
 			return g == goalStopped, supersededIf(g != goalStopped)
 		case g != goalMoved:
-			return g.reached(before, a, time.Since(began), func() string { return s.d.Reports().Health(a).State })
+			return g.reached(before, a, elapsed(), func() string { return s.d.Reports().Health(a).State })
 		case !moving: // the hosts changed at once, or not at all
 			return true, supersededIf(slices.Equal(a.Spec.Hosts, before.Spec.Hosts))
 		case slices.Equal(a.Spec.Hosts, target.Hosts):
@@ -63,22 +69,20 @@ func (s *Server) follow(r *http.Request, lane activity.Lane, g goal, before pact
 	}
 }
 
-var errSwitchoverAborted = errors.New("the replica was lost before it took over")
-
 // reached compares a guest with the goal. An error says that the goal will not be reached.
 func (g goal) reached(before, a pact.Assignment, elapsed time.Duration, state func() string) (bool, error) {
+	if done, err := guests.Switched(before, a); g == goalSwitched && (done || err != nil) {
+		return done, err
+	}
 	wanted, newPrimary := a.Desired == pact.DesiredRunning, a.Tenure > before.Tenure
 	protected := a.Mode == pact.Protected && len(a.Gone) == 0
 	switch {
 	case g == goalRunning && (newPrimary && !wanted || a.Runs() && !a.IsGone(a.Primary) && (newPrimary || !health.IsDown(state()))),
 		g == goalStopped && (!a.Runs() || newPrimary && wanted),
 		g == goalSuspended && a.Suspended.Stands() && (len(a.Suspended.Writing) == 0 || state() == health.Suspended),
-		g == goalSwitched && newPrimary,
-		g == goalProtected && protected,
-		g == goalRenewed && protected && a.Term > before.Term:
+		g == goalProtected && protected && !a.Degraded(),
+		g == goalRenewed && protected && a.RoleChanges() > before.RoleChanges():
 		return true, nil
-	case g == goalSwitched && wanted && a.Term > before.Term:
-		return false, errSwitchoverAborted
 	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Stands()):
 		return false, fmt.Errorf("the guest is not suspended: it is %s", state())
 	case g == goalSuspended && a.Runs() && elapsed > imageWait(a), g == goalSwitched && elapsed > switchoverWait:

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -32,7 +33,7 @@ func TestGoals(t *testing.T) {
 		"takeover while stopping":                {goalStopped, guest(pact.Solo, off, 3, 3), 0, false, nil},
 		"stop taken back":                        {goalStopped, before, 0, false, operators.ErrSuperseded},
 		"switchover lost":                        {goalSwitched, before, time.Hour, false, refusal.ErrTimeout},
-		"replica lost during a switchover":       {goalSwitched, guest(pact.Protected, on, 4, 1), 0, false, errSwitchoverAborted},
+		"replica lost during a switchover":       {goalSwitched, guest(pact.Protected, on, 4, 1), 0, false, guests.ErrSwitchoverAborted},
 		"suspending":                             {goalSuspended, before, 0, false, nil},
 		"suspend lost":                           {goalSuspended, before, time.Hour, false, refusal.ErrTimeout},
 		"protected":                              {goalProtected, before, 0, true, nil},

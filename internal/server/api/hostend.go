@@ -15,7 +15,7 @@ var ShutDownHost = declare(Declaration{
 	c.target, out.Host, out.Guests = c.d.Name(), c.d.Name(), map[string]string{}
 	for _, a := range c.d.Node().Guests() {
 		if a.Runs() && a.Primary.Host == out.Host {
-			out.Guests[a.Guest] = "it runs here (" + string(a.Mode) + ")"
+			out.Guests[a.Guest] = "it runs here (" + string(a.ReportedMode()) + ")"
 		}
 	}
 	return func() (err error) {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maintenanceWait is how long the guests of a host may take to leave it where the caller does not say.
+	// maintenanceWait is how long the guests of a host may take to leave it where the caller does not say, not counting memory copies.
 	maintenanceWait = 5 * time.Minute
 	maintenanceLook = 100 * time.Millisecond
 )
@@ -59,7 +59,7 @@ var SetMaintenance = declare(Declaration{
 		if !wanted(q.Wait) {
 			return nil
 		}
-		return c.awaitEmpty(c.ctx, c.name, cmp.Or(seconds(q.WaitSeconds), maintenanceWait))
+		return c.awaitEmpty(c.ctx, c.name, cmp.Or(seconds(q.WaitSeconds), noDeadline))
 	}, err
 })
 
@@ -67,10 +67,14 @@ var SetMaintenance = declare(Declaration{
 func (s *Server) awaitEmpty(ctx context.Context, host string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	elapsed := s.d.Guests().Control.SwitchoverClock(ctx, host, "")
 	for {
 		left := s.d.Members().Leaves(host)
 		if len(left) == 0 {
 			return nil
+		}
+		if limit == noDeadline && elapsed() > maintenanceWait {
+			cancel()
 		}
 		select {
 		case <-ctx.Done():

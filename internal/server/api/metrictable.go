@@ -3,7 +3,7 @@ package api
 // metricTable has every metric of /metrics beside those of all Go programs. docs/metrics.md has the same table.
 var metricTable = []metric{
 	// Of the cluster: each member says the same.
-	{"pollux_cluster_safe", gauge, nil, "1 if all guests that should be running would survive the loss of any one member."},
+	{"pollux_cluster_safe", gauge, nil, "1 if all guests that should be running would survive the loss of any one member, those in mirror mode by a restart."},
 	{"pollux_loss_harmless", gauge, []string{"member"}, "1 if no guest would be lost with this member."},
 	{"pollux_reserve_enough", gauge, nil, "1 if there is capacity for a new replica of each pool guest after the loss of any one host. Needs three or more hosts."},
 	{"pollux_loss_bare_guests", gauge, []string{"host"}, "Guests that would be left without a replica if this host were lost, including those with fixed hosts."},
@@ -17,7 +17,8 @@ var metricTable = []metric{
 	{"pollux_quorum_reachable_voters", gauge, nil, "Number of reachable voters."},
 	{"pollux_guest_wanted", gauge, []string{"guest"}, "1 if the guest should be running."},
 	{"pollux_guest_running", gauge, []string{"guest"}, "1 if the guest is running."},
-	{"pollux_guest_ready", gauge, []string{"guest"}, "1 if a failover of the guest would succeed now."},
+	{"pollux_guest_ready", gauge, []string{"guest"}, "1 if a failover of the guest would succeed now, without a restart."},
+	{"pollux_guest_mirrored", gauge, []string{"guest"}, "1 if the guest is mirrored: a failover would succeed now, and restart it."},
 	{"pollux_guest_state", gauge, []string{"guest", "state"}, "Always 1, with the guest's state as a label."},
 	{"pollux_guest_filled_ratio", gauge, []string{"guest"}, "Progress of the replica's synchronization."},
 	{"pollux_guest_snapshot_bytes", gauge, []string{"guest", "host"}, "Disk space used by the guest's snapshots on a host."},

@@ -47,6 +47,7 @@ func (e *exposition) cluster(v view) {
 	e.forecast(v.Forecast)
 	for _, g := range v.Readiness.Guests {
 		e.yes("pollux_guest_ready", g.Ready, g.Name)
+		e.yes("pollux_guest_mirrored", g.Restarts, g.Name)
 		if g.Percent != nil {
 			e.gauge("pollux_guest_filled_ratio", *g.Percent/100, g.Name)
 		}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -34,6 +35,7 @@ const (
 	// The waits of operations that do not say how long.
 	startWait      = 60 * time.Second
 	switchoverWait = 30 * time.Second
+	noDeadline     = time.Duration(math.MaxInt64) // for waits that a guests.Control.SwitchoverClock limits
 	protectWait    = 10 * time.Minute
 	stopWaitBeyond = 20 * time.Second // beyond the time to force
 	askTimeout     = time.Second

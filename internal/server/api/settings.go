@@ -13,16 +13,18 @@ import (
 var Settings = []*Setting{
 	setting[console.SetModeRequest, pact.OutputMode]{
 		Setting: Setting{Flag: "mode", Type: "mode",
-			Help: "replication mode: checkpoints, or lockstep (the replica also runs while that lowers latency, which uses CPUs on its host)",
+			Help: "replication mode: checkpoints, lockstep (the replica also runs while that lowers latency, which uses CPUs on its host), or mirror (disks only: a failover restarts the guest)",
 			Details: `  checkpoints      hold each response until the replica has acknowledged it
   lockstep         also run the replica while that lowers latency, and
                    release a response as soon as both have produced it
   always-lockstep  use lockstep even if it is slower, for benchmarks and tests
+  mirror           replicate only the disks; if its host is lost, the guest
+                   restarts on the other one, without memory and connections
 
---dry-run shows how many CPUs lockstep uses. "pollux guest status" shows the latency it saves.`,
+--dry-run shows how many CPUs lockstep uses. "pollux guest status" shows the latency it saves. After a change from mirror, "pollux guest protect" waits until the memory is copied.`,
 			Form: SettingForm{Title: "Replication mode", Group: ProtectionSettings, Field: "mode", Label: "Mode",
 				Notice: "In lockstep %[1]s also runs on its replica's host while that lowers latency, and uses as much CPU time there as on the primary. " +
-					"With always-lockstep it does so even if that is slower."}},
+					"With always-lockstep it does so even if that is slower. With mirror only its disks are replicated, and a failover restarts it."}},
 		event: "set-mode", key: "mode", noun: "the mode", summary: "Set the replication mode",
 		text: oneOf(pact.CheckOutputMode, pact.OutputModes()...), send: (*console.Client).SetMode, warnings: modeWarnings,
 		get:     func(s pact.Spec) pact.OutputMode { return s.Mode.Named() },
@@ -30,21 +32,23 @@ var Settings = []*Setting{
 		command: func(m pact.OutputMode) pact.Command { return pact.Command{Kind: pact.SetMode, Mode: m} },
 		check: func(_ *call, m pact.OutputMode) error {
 			if m == "" {
-				return console.Errorf(console.CodeInvalid, "mode is missing: %s or %s", pact.Checkpoints, pact.Lockstep)
+				return console.Errorf(console.CodeInvalid, "mode is missing: %s, %s or %s", pact.Checkpoints, pact.Lockstep, pact.Mirror)
 			}
 			return nil
 		},
 	}.declare(),
-	setting[console.SetSlowRequest, uint32]{
+	setting[console.SetSlowRequest, slowPolicy]{
 		Setting: Setting{Flag: "on-slow-replica", Type: "policy",
-			Help: "action when the replica can't keep up: throttle (slow the guest down), or drop=TIME (after that long, continue temporarily unprotected)",
-			Form: SettingForm{Title: "Slow replica timeout", Group: ProtectionSettings, Field: "milliseconds", Label: "Milliseconds", Zero: "it always waits for its replica",
-				Notice: "%[1]s waits for a slow replica. After this time it continues without it, and is temporarily unprotected."}},
+			Help: "action when the replica can't keep up: throttle (slow the guest down), mirror=TIME (after that long, temporarily replicate only the disks), or drop=TIME (continue temporarily unprotected)",
+			Form: SettingForm{Title: "Slow replica timeout", Group: ProtectionSettings, Field: "policy", Label: "Policy", Help: "throttle, mirror=TIME or drop=TIME, such as mirror=10s",
+				Notice: "With throttle, %[1]s always waits for a slow replica. Otherwise, after this time, it is temporarily only mirrored (mirror) or unprotected (drop)."}},
 		event: "set-slow", key: "drop_replica_ms", noun: "the slow replica timeout", summary: "Set what happens when the replica can't keep up",
-		text: durationText("throttle", "drop=", "specify throttle, or drop= and a time between 1s and 24h, like drop=10s"), form: numberText(1), send: (*console.Client).SetSlow,
-		get:     func(s pact.Spec) uint32 { return s.DropReplicaMS },
-		value:   func(q *console.SetSlowRequest) *uint32 { return &q.DropReplicaMS },
-		command: func(ms uint32) pact.Command { return pact.Command{Kind: pact.SetSlow, DropReplicaMS: ms} },
+		text: slowText, send: (*console.Client).SetSlow, get: slowPolicyOf,
+		record: recordSlow, phrase: "[ to {mirror_after_ms:ms}, with a fallback to mirror mode]",
+		value: func(q *console.SetSlowRequest) *slowPolicy { return q },
+		command: func(p slowPolicy) pact.Command {
+			return pact.Command{Kind: pact.SetSlow, DropReplicaMS: p.DropReplicaMS, MirrorAfterMS: p.MirrorAfterMS}
+		},
 	}.declare(),
 	setting[console.SetStartAfterRequest, []string]{
 		Setting: Setting{Flag: "start-after", Type: ListType,
@@ -119,6 +123,8 @@ var Settings = []*Setting{
 // modeWarnings say what a guest's mode costs, or that it brings nothing.
 func modeWarnings(s pact.Spec) []string {
 	switch {
+	case s.Mode == pact.Mirror:
+		return []string{"in mirror mode a failover restarts the guest: it keeps its disks, and loses its memory and connections"}
 	case !s.Mode.Runs():
 		return nil
 	case len(s.Nets) == 0:

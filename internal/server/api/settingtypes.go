@@ -66,6 +66,8 @@ type setting[Q, V any] struct {
 	send             func(*console.Client, context.Context, string, Q) (*console.Guest, error)
 	check            func(*call, V) error     // optional: beyond what the command itself refuses
 	warnings         func(pact.Spec) []string // optional: about the changed spec
+	record           func(*guests.Setting, V) // optional: adjusts the event of a value that has several keys
+	phrase           string                   // the sentence's part for those other keys
 }
 
 func (s setting[Q, V]) declare() *Setting {
@@ -76,7 +78,7 @@ func (s setting[Q, V]) declare() *Setting {
 		unit = ":ms"
 	}
 	d := Declaration{Name: s.event, Route: "POST /api/v1/guests/{name}/" + s.Flag, Summary: s.summary, Roles: admins, Level: kind.Level(),
-		Audit: logged("set", "set", s.noun+" of {guest}[ to {"+s.key+unit+"}][ (it was {before"+unit+"})]", 0)}
+		Audit: logged("set", "set", s.noun+" of {guest}[ to {"+s.key+unit+"}]"+s.phrase+"[ (it was {before"+unit+"})]", 0)}
 	if string(kind) != s.event { // other members log the Raft entry under its kind
 		d.Aliases = aliases{string(kind): d.Audit}
 	}
@@ -96,6 +98,9 @@ func (s setting[Q, V]) prepare(c *call, q *Q, _ *console.Guest) (action, error) 
 		}
 	}
 	change := guests.Setting{What: s.event, Key: s.key, Value: v, Before: func(spec pact.Spec) any { return s.get(spec) }, Command: s.command(v)}
+	if s.record != nil {
+		s.record(&change, v)
+	}
 	spec, refused := c.before.Preview(change.Command)
 	if refused != "" {
 		return nil, invalid(errors.New(refused))

@@ -54,7 +54,7 @@ func asGuests(all []picture.Guest) []console.Guest {
 func asGuest(p *picture.Guest) console.Guest {
 	a, h := p.Assignment, p.Health
 	g := console.Guest{
-		Name: a.Guest, Desired: a.Desired, Mode: a.Mode, Term: a.Term, CurrentDisk: a.CurrentDisk.Host,
+		Name: a.Guest, Desired: a.Desired, Mode: a.ReportedMode(), Term: a.Term, CurrentDisk: a.CurrentDisk.Host,
 		State: h.State, Detail: h.Detail, Reasons: h.Reasons, Forced: p.Forced, Drill: p.Drill,
 		Spec: a.Spec, Assignment: a, Objective: p.Objective, CPU: guestCPU(a.Spec.CPU), Processes: make([]console.Process, 0, len(p.Processes)),
 	}

@@ -32,6 +32,9 @@ var SuspendGuest = declare(Declaration{
 	if before.Mode == pact.Solo && len(before.Spec.Hosts) > 1 {
 		c.warn("the guest has no replica: only " + before.Primary.Host + " saves its memory, and can resume it")
 	}
+	if before.Mirrored {
+		c.warn("the guest is mirrored: only " + before.Primary.Host + " saves its memory, and can resume it")
+	}
 	return func() error {
 		if err := c.Control.Suspend(c.ctx, c.name, q.Operator); err != nil || !wanted(q.Wait) {
 			return err

@@ -259,12 +259,15 @@ func recovered(guests []pact.Assignment, lost []string) []RecoveredGuest {
 		if !slices.ContainsFunc(a.Spec.Hosts, gone) {
 			continue
 		}
-		g := RecoveredGuest{Name: a.Guest, Mode: a.Mode, Loss: "nothing, unless the others have decided something about it without this machine"}
+		g := RecoveredGuest{Name: a.Guest, Mode: a.ReportedMode(), Loss: "nothing, unless the others have decided something about it without this machine"}
 		order := fmt.Sprintf("`pollux guest start %s --accept-loss` starts it from another copy", plain.Shell(a.Guest))
 		switch {
 		case a.Runs() && gone(a.Primary.Host) && a.Mode == pact.Protected && !gone(a.Replica.Host):
 			g.Loss = fmt.Sprintf("everything since %s continued solo, if the lost members allowed it to", a.Primary.Host)
 			g.Next = fmt.Sprintf("%s takes over if it still has it in its memory; otherwise %s", a.Replica.Host, order)
+			if a.Mirrored {
+				g.Next = fmt.Sprintf("it restarts on %s if its mirror is still running there; otherwise %s", a.Replica.Host, order)
+			}
 		case a.Runs() && gone(a.Primary.Host), !a.Runs() && gone(a.CurrentDisk.Host):
 			g.Loss = fmt.Sprintf("everything that is only on the disk of %s", a.CurrentDisk.Host)
 			g.Next = order

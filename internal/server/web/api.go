@@ -110,6 +110,7 @@ type readyGuest struct {
 	Name        string   `json:"name"`
 	State       string   `json:"state"`
 	Ready       bool     `json:"ready"`
+	Restarts    bool     `json:"restarts"`
 	Sentence    string   `json:"sentence"`
 	Reasons     []reason `json:"reasons"`
 	Percent     float64  `json:"percent"`

@@ -97,7 +97,8 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 			{Name: "clock", Label: "Hardware clock", Value: q.Get("clock"), Options: []option{{"", "default for the operating system"}, {pact.ClockUTC, "UTC"}, {pact.ClockLocal, "local time"}}},
 			{Name: "cpu", Label: "CPU model", Value: q.Get("cpu"), Options: []option{
 				{"pair", "features common to all its hosts"}, {"host", "all features of its first host"}, {"x86-64-v2", "x86-64-v2"}, {"x86-64-v3", "x86-64-v3"}, {"x86-64-v4", "x86-64-v4"}}},
-			{Name: "mode", Label: "Replication mode", Value: q.Get("mode"), Options: []option{{string(pact.Checkpoints), "checkpoints"}, {string(pact.Lockstep), "lockstep when beneficial (uses CPUs on both hosts)"}}},
+			{Name: "mode", Label: "Replication mode", Value: q.Get("mode"), Options: []option{{string(pact.Checkpoints), "checkpoints"}, {string(pact.Lockstep), "lockstep when beneficial (uses CPUs on both hosts)"},
+				{string(pact.Mirror), "mirror (disks only: a failover restarts the guest)"}}},
 			{Name: "on_panic", Label: "On crash", Value: q.Get("on_panic"), Options: []option{{string(pact.PanicRestart), "restart"}, {string(pact.PanicStop), "stop"}, {string(pact.PanicKeep), "pause for a memory dump"}}},
 			{Name: "on_poweroff", Label: "On guest-initiated power-off", Value: q.Get("on_poweroff"), Options: []option{{string(pact.PoweroffStop), "stay off and raise an alarm"}, {string(pact.PoweroffRestart), "restart"}}},
 			{Name: "start_after", Label: "Start after these guests", Value: q.Get("start_after"), Help: "Comma-separated names"},

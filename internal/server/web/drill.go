@@ -15,7 +15,7 @@ var (
 		ID: "drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
 			return console.DrillRequest{Drill: drillOf(q)}
 		}),
-		Notice: "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s stays protected.",
+		Notice: "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s keeps its replica.",
 		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" && g.Drill.Running() == nil },
 	}
 	stopDrillOrder = order[*console.Guest]{

@@ -56,7 +56,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/backup-stop":     doneTo("ehr-db", "backup-stop", nil),
 	"POST /api/v1/guests/{name}/hardware":        doneTo("reports", "hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "disks": {"1024, 0.5"}}),
 	"POST /api/v1/guests/{name}/cpu":             doneTo("reports", "cpu", url.Values{"policy": {"pair"}}),
-	"POST /api/v1/guests/{name}/on-slow-replica": doneTo("ehr-web", "on-slow-replica", url.Values{"milliseconds": {"0"}}),
+	"POST /api/v1/guests/{name}/on-slow-replica": doneTo("ehr-web", "on-slow-replica", url.Values{"policy": {"mirror=10s"}}),
 	"POST /api/v1/guests/{name}/mode":            doneTo("ehr-web", "mode", url.Values{"mode": {"lockstep"}}),
 	"POST /api/v1/guests/{name}/on-panic":        doneTo("ehr-web", "on-panic", url.Values{"on_panic": {"stop"}}),
 	"POST /api/v1/guests/{name}/on-poweroff":     doneTo("ehr-web", "on-poweroff", url.Values{"on_poweroff": {"stop"}}),

@@ -98,7 +98,7 @@ func loadGuest(v *visit, tab guestTab) (*guestBody, error) {
 	if len(b.Against) == 0 {
 		b.Against = g.Reasons
 	}
-	b.Tone = toneOf(g.State, g.Reasons, b.Ready.Ready)
+	b.Tone = toneOf(g.State, g.Reasons, b.Ready.Ready || b.Ready.Restarts && !g.Assignment.Degraded())
 	all, err := v.notices()
 	if err != nil {
 		return nil, err
@@ -148,6 +148,9 @@ func is(state string, ready bool) string {
 }
 
 func (b *guestBody) lead() string {
+	if b.Ready.Restarts && b.Detail != "" {
+		return capital(b.Detail, b.Primary, b.Replica) // it includes the sentence
+	}
 	text := b.Ready.Sentence
 	if b.Detail != "" && !b.Ready.Ready {
 		text += " " + capital(b.Detail, b.Primary, b.Replica)
@@ -205,7 +208,7 @@ func (b *guestBody) past(v *visit, at string) {
 
 func toneOfSpan(state string) tone {
 	switch state {
-	case "protected":
+	case "protected", "mirrored":
 		return well
 	case "down":
 		return act

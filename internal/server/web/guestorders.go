@@ -70,8 +70,8 @@ func agentSaid(g *console.Guest, said json.RawMessage) (*view, string, error) {
 
 // orders are all of them, in the order in which they are shown.
 var orders = []order[*console.Guest]{
-	{ID: "start", Title: "Start", Notice: "Boots %[1]s. It is protected once its replica is synchronized.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
-	{ID: "resume", Title: "Resume", Notice: "Resumes %[1]s from its saved state. It is protected once its replica is synchronized.",
+	{ID: "start", Title: "Start", Notice: "Boots %[1]s. It can fail over once its replica is synchronized.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
+	{ID: "resume", Title: "Resume", Notice: "Resumes %[1]s from its saved state. It can fail over once its replica is synchronized.",
 		fits: func(g *console.Guest) bool { return suspended(g) && !waits(g) }, checked: true, call: constant(api.ResumeGuest, console.ResumeRequest{Wait: noWait})},
 	{ID: "switchover", keywords: "move migrate failover", Title: "Switch over", Notice: "Moves %[1]s to %[3]s. Connections stay open; clients see a pause of some milliseconds.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, foresee: consequences, call: constant(api.Switchover, console.SwitchoverRequest{Wait: noWait})},

@@ -91,7 +91,7 @@ var ofMachines = about[*station]{
 				return console.RemoveMemberRequest{Confirm: s.Name}
 			})},
 		{ID: "revoke", Group: machineGroup, Title: "Revoke (stolen or compromised)", Typed: true, gone: true, checked: true, foresee: consequences,
-			Notice: "All members reject %[1]s immediately, regardless of what runs on it. This acts like a host failure: protected guests fail over, and the others go down.",
+			Notice: "All members reject %[1]s immediately, regardless of what runs on it. This acts like a host failure: guests with a replica fail over, and the others go down.",
 			call: bind(api.RemoveMember, func(s *station, _ *formValues) console.RemoveMemberRequest {
 				return console.RemoveMemberRequest{Confirm: s.Name, Revoke: true}
 			})},

@@ -63,8 +63,10 @@ func (v *visit) rows() ([]row, error) {
 	for _, g := range st.Guests {
 		r := row{guest: g}
 		if a := by[g.Name]; a != nil {
-			r.Ready, r.Percent, r.SecondsLeft = a.Ready, a.Percent, a.SecondsLeft
-			if !a.Ready && !health.Rests(g.State) {
+			r.Ready, r.Percent, r.SecondsLeft = a.Ready || a.Restarts, a.Percent, a.SecondsLeft
+			if a.Restarts {
+				r.Why = g.Detail
+			} else if !a.Ready && !health.Rests(g.State) {
 				r.Why = a.Sentence
 				if len(a.Reasons) > 0 {
 					r.Why = capital(a.Reasons[0].Text, a.Reasons[0].Host)
@@ -275,9 +277,17 @@ func others(rows []row) string {
 		return fmt.Sprintf("%d more, %d of them unprotected", len(rows), risk)
 	}
 	if !slices.ContainsFunc(rows, func(r row) bool { return r.Tone == quiet }) {
-		return fmt.Sprintf("%d more, all protected", len(rows))
+		return fmt.Sprintf("%d more, all %s", len(rows), protection(rows))
 	}
-	return fmt.Sprintf("%d more, protected or stopped", len(rows))
+	return fmt.Sprintf("%d more, %s or stopped", len(rows), protection(rows))
+}
+
+// protection names what the healthy guests among these have.
+func protection(rows []row) string {
+	states := slices.DeleteFunc([]string{health.Protected, health.Mirrored}, func(state string) bool {
+		return !slices.ContainsFunc(rows, func(r row) bool { return r.State == state })
+	})
+	return cmp.Or(strings.Join(states, " or "), health.Protected)
 }
 
 func lookAlarms(v *visit) (*view, error) {
@@ -323,7 +333,7 @@ func lookGuests(v *visit) (*view, error) {
 	}
 	slices.Sort(tags)
 	risk, meant := 0, 0 // of those that are meant to run
-	all, coming := len(rows), v.coming(rows)
+	all, coming, level := len(rows), v.coming(rows), protection(rows)
 	rows = slices.DeleteFunc(rows, func(r row) bool {
 		risk += b2i(r.Risk())
 		meant += b2i(r.Tone != quiet)
@@ -369,7 +379,7 @@ func lookGuests(v *visit) (*view, error) {
 	case meant == 0:
 		o.Heading, o.Tone = "No guests are running", quiet
 	case risk == 0:
-		o.Heading, o.Tone = "All running guests are protected", well
+		o.Heading, o.Tone = "All running guests are "+level, well
 	}
 	names := make([]string, 0, len(states))
 	for s := range states {

@@ -85,7 +85,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 			m.Status.Dump = p.dumped(m.Status.Dump)
 			m.Status.Backup = p.backedUp(m.Status.Backup)
 			m.Status.RecentBackups = p.recentBackups
-			p.protected = p.protected || m.Status.Mode == string(pact.Protected)
+			p.protected = p.protected || m.Status.Mode == string(pact.Protected) || m.Status.Mode == link.ModeMirrored
 			p.mu.Unlock()
 			p.events(Said{p})
 		case m.Proposal != nil:

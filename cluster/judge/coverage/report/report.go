@@ -50,7 +50,7 @@ func (r *Report) Ran() []coverage.Coverage {
 	return slices.DeleteFunc(slices.Clone(r.Guests), func(c coverage.Coverage) bool { return known(c)+c.UnknownSeconds == 0 })
 }
 
-func known(c coverage.Coverage) int64 { return c.ProtectedSeconds + lacked(c) }
+func known(c coverage.Coverage) int64 { return c.ProtectedSeconds + c.MirroredSeconds + lacked(c) }
 
 func lacked(c coverage.Coverage) int64 { return c.UnprotectedSeconds + c.DownSeconds }
 
@@ -100,13 +100,29 @@ func (r *Report) Headline() string {
 	case from.IsZero():
 		return "No guest was monitored in " + month
 	case lacking > 0 && disputed == lacking:
-		return fmt.Sprintf("Members disagree whether every guest was protected%s %s", while, r.span(from, to))
+		return fmt.Sprintf("Members disagree whether every guest was %s%s %s", r.level(), while, r.span(from, to))
 	case len(missed) > 0:
 		return fmt.Sprintf("%s missed the objective in %s: %s", plain.Count(len(missed), "guest"), month, few(missed))
 	case lacking > 0:
 		return fmt.Sprintf("%d of %s ran unprotected in %s, for %s at most", lacking, plain.Count(len(all), "guest"), month, Time(longest))
 	}
-	return fmt.Sprintf("Every guest was protected%s %s", while, r.span(from, to))
+	return fmt.Sprintf("Every guest was %s%s %s", r.level(), while, r.span(from, to))
+}
+
+// Mirrors reports whether any guest was mirrored. Only then do tables have a column for it.
+func (r *Report) Mirrors() bool {
+	return slices.ContainsFunc(r.Guests, func(c coverage.Coverage) bool { return c.MirroredSeconds > 0 })
+}
+
+// level names the protection that guests had while all was well.
+func (r *Report) level() string {
+	switch {
+	case !r.Mirrors():
+		return "protected"
+	case slices.ContainsFunc(r.Guests, func(c coverage.Coverage) bool { return c.ProtectedSeconds > 0 }):
+		return "protected or mirrored"
+	}
+	return "mirrored"
 }
 
 // lately is how old a report may be that still tells of now.
@@ -133,7 +149,7 @@ func (r *Report) span(from, to time.Time) string {
 
 // Remarks are what one has to know beside the headline, in sentences.
 func (r *Report) Remarks() (all []string) {
-	var unseen, never, starting found
+	var unseen, never, starting, mirrored found
 	disputes := map[[2]string]*found{} // by who saw it, and who did not
 	for _, c := range r.Guests {
 		switch {
@@ -141,6 +157,9 @@ func (r *Report) Remarks() (all []string) {
 			starting.add(c.Guest, 0)
 		case known(c)+c.UnknownSeconds == 0:
 			never.add(c.Guest, 0)
+		}
+		if c.MirroredSeconds > 0 {
+			mirrored.add(c.Guest, c.MirroredSeconds)
 		}
 		if c.UnknownSeconds > 0 {
 			unseen.add(c.Guest, c.UnknownSeconds)
@@ -152,6 +171,9 @@ func (r *Report) Remarks() (all []string) {
 			}
 			disputes[who].add(c.Guest, d.Seconds)
 		}
+	}
+	if len(mirrored.guests) > 0 {
+		all = append(all, fmt.Sprintf("Mirrored for %s: %s. A mirrored guest restarts if its host is lost, which counts as downtime.", mirrored.time(), few(mirrored.guests)))
 	}
 	if len(unseen.guests) > 0 {
 		all = append(all, fmt.Sprintf("There is no data for %s for %s.", few(unseen.guests), unseen.time()))
@@ -207,13 +229,16 @@ func and(names []string) string {
 }
 
 // Share is for how much of the time in which a guest was meant to run, and was seen, it was protected.
-func Share(c coverage.Coverage) string {
-	seen := c.ProtectedSeconds + c.UnprotectedSeconds + c.DownSeconds
+func Share(c coverage.Coverage) string { return share(c.ProtectedSeconds, known(c)) }
+
+func mirroredShare(c coverage.Coverage) string { return share(c.MirroredSeconds, known(c)) }
+
+func share(seconds, seen int64) string {
 	if seen == 0 {
 		return "-"
 	}
 	// Rounded down: 100 % is all of the time.
-	return strconv.FormatFloat(float64(c.ProtectedSeconds*100_000/seen)/1000, 'f', 3, 64) + " %"
+	return strconv.FormatFloat(float64(seconds*100_000/seen)/1000, 'f', 3, 64) + " %"
 }
 
 // Time says a number of seconds as people do.
@@ -294,9 +319,16 @@ func (r *Report) Table(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "GUEST\tSINCE\tPROTECTED\tUNPROTECTED\tDOWN\tNOT KNOWN\tOBJECTIVE\tLEFT")
+	mirrors := r.Mirrors()
+	row := func(cells ...string) {
+		if !mirrors {
+			cells = slices.Delete(cells, 3, 4)
+		}
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	row("GUEST", "SINCE", "PROTECTED", "MIRRORED", "UNPROTECTED", "DOWN", "NOT KNOWN", "OBJECTIVE", "LEFT")
 	for _, c := range all {
-		fmt.Fprintln(t, strings.Join([]string{plain.Text(c.Guest), r.Since(c), Share(c), Time(c.UnprotectedSeconds), Time(c.DownSeconds), Time(c.UnknownSeconds), Objective(c), Left(c)}, "\t"))
+		row(plain.Text(c.Guest), r.Since(c), Share(c), mirroredShare(c), Time(c.UnprotectedSeconds), Time(c.DownSeconds), Time(c.UnknownSeconds), Objective(c), Left(c))
 	}
 	t.Flush()
 	list := func(heading string, lines func(coverage.Coverage) [][2]string) {
@@ -322,8 +354,8 @@ func (r *Report) Table(w io.Writer) {
 	})
 }
 
-// SeenColumns are the names of those that Seen fills: who has seen a guest, for spreadsheets.
-var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes"}
+// SeenColumns are the names of those that Seen fills: the last ones of each spreadsheet.
+var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds"}
 
 // Seen is described at SeenColumns.
 func Seen(c coverage.Coverage) []string {
@@ -337,7 +369,7 @@ func Seen(c coverage.Coverage) []string {
 	for _, d := range c.Disputes {
 		who = append(who, fmt.Sprintf("%s (%s)", Who(d), Time(d.Seconds)))
 	}
-	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; ")}
+	return []string{clock(c.Since), clock(c.Until), strconv.FormatInt(c.DisputedSeconds, 10), strings.Join(who, "; "), strconv.FormatInt(c.MirroredSeconds, 10)}
 }
 
 // CSV writes a line for each guest and cause, and one for each guest without any.
@@ -366,7 +398,7 @@ func (r *Report) CSV(w io.Writer) error {
 var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
-	"share": Share, "time": Time, "objective": Objective, "left": Left, "why": Why, "who": Who,
+	"share": Share, "mirrored": mirroredShare, "time": Time, "objective": Objective, "left": Left, "why": Why, "who": Who,
 }).Parse(pageText))
 
 // HTML writes the report as a page that needs nothing else.

@@ -11,10 +11,11 @@ options:
   state:
     description:
       - C(present) neither starts nor stops it. C(protected) is C(started), and waits until it has its replica.
+      - C(mirrored) is the same for a guest in mirror mode. Each of the two fails for a guest of the other kind.
       - A suspended guest counts as stopped, and C(started) resumes it.
       - C(absent) deletes a guest that is stopped. Its disks are moved aside.
     type: str
-    choices: [present, started, protected, stopped, absent]
+    choices: [present, started, protected, mirrored, stopped, absent]
     default: present
   force: {description: "With C(stopped) or C(absent): end a running guest at once, as by pulling its plug.", type: bool, default: false}
   clone: {description: The guest to clone. Ignored if the guest exists., type: str}
@@ -152,9 +153,12 @@ def work(task):
     power = []
     if state == "stopped" and not stands(guest):
         power.append(("stop", dict(wait, force=task.params["force"])))
-    if state in ("started", "protected") and not runs(guest):
+    replicated = "mirrored" if guest["spec"].get("mode") == "mirror" else "protected"
+    if state in ("protected", "mirrored") and state != replicated:
+        task.module.fail_json(msg=f"{name} is configured to be {replicated}, not {state}: `pollux guest mode` changes that", **task.result)
+    if state in ("started", replicated) and not runs(guest):
         power.append(("start", {}))  # without a time of ours the daemon says at once what a host lacks
-    if state == "protected" and guest["state"] != "protected":
+    if state == replicated and guest["state"] != replicated:
         power.append(("protect", wait))
     changes = settings.orders(guest, has, after)
     task.differs(shown(has, guest["state"]) if was else {}, shown(after, state if power else guest["state"]))
@@ -169,7 +173,7 @@ def work(task):
 def main():
     text, number, switch, names = dict(type="str"), dict(type="int"), dict(type="bool"), dict(type="list", elements="str")
     run(work, dict(
-        name=dict(text, required=True), state=dict(text, choices=["present", "started", "protected", "stopped", "absent"], default="present"),
+        name=dict(text, required=True), state=dict(text, choices=["present", "started", "protected", "mirrored", "stopped", "absent"], default="present"),
         force=dict(switch, default=False), clone=text, hosts=names,
         firmware=dict(text, choices=["uefi"]), kernel=text, initrd=text, cmdline=dict(text, no_log=True),
         memory=text, cpus=number, cpu=text, os=dict(text, choices=["linux", "windows"]),

@@ -1,0 +1,92 @@
+package keeper
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// restart is the state of a guest that has failed over to its mirror on this host. The process reports whether it waits or boots, so a new
+// daemon continues where the last one stopped.
+type restart struct {
+	term    pact.Term // of the failover for which the guest last waited
+	ordered time.Time // when OrderBoot was last sent
+}
+
+// tendRestart applies the start order to a restart. It reports that a pending stop has to wait.
+func (k *Keeper) tendRestart(a pact.Assignment, p *process.Process) (delaysStop bool) {
+	_, s, _ := p.Said()
+	stops := a.Desired == pact.DesiredStopped || k.ends
+	switch {
+	case s.Fact(link.FactBooting) != nil:
+		k.host.isUp(a) // starts to poll its agent, for Reported
+	case s.Fact(link.FactAwaitsBoot) == nil:
+	case stops:
+		k.stop.unbooted = cmp.Or(k.stop.unbooted, time.Now())
+		k.boot(p)
+	default:
+		if k.restart.term != a.Restarted {
+			k.restart.term = a.Restarted
+			k.host.queue.recheck(a.Spec.StartAfter) // they may have been lost with the same host, which the log does not show yet
+		}
+		if waits := k.host.dependencies(a); waits != "" {
+			k.SetNote(waits)
+		} else {
+			k.boot(p)
+		}
+	}
+	if !stops || k.stop.unbooted.IsZero() {
+		return false
+	}
+	// The process marks its disks as current when it boots. If it were stopped before that, the next start would need the lost host.
+	k.stop.byForce = true
+	return len(a.Unproven) > 0 && time.Since(k.stop.unbooted) < Grace
+}
+
+func (k *Keeper) boot(p *process.Process) {
+	k.SetNote("")
+	if time.Since(k.restart.ordered) >= lookEvery {
+		k.restart.ordered = time.Now()
+		p.Order(link.OrderBoot)
+	}
+}
+
+// Reported is a process's status for other members: without link.FactBooting once the guest is up.
+func (h *Host) Reported(guest string, s link.Status) *link.Status {
+	if s.Fact(link.FactBooting) == nil {
+		return &s
+	}
+	a, exists := h.guest(guest)
+	h.queue.mu.Lock()
+	defer h.queue.mu.Unlock()
+	if exists && h.queue.up[guest] == tenureOf(a) {
+		s.Facts = slices.DeleteFunc(slices.Clone(s.Facts), func(f link.Fact) bool { return f.Kind == link.FactBooting })
+	}
+	return &s
+}
+
+// PreparesSwitchover reports that the guest runs here, and that a switchover is waiting for its memory to be copied.
+func (k *Keeper) PreparesSwitchover() bool {
+	return slices.ContainsFunc(k.Processes(), func(p *process.Process) bool {
+		_, s, _ := p.Said()
+		return s.Fact(link.FactSwitchover) != nil
+	})
+}
+
+// ReservedMemory is what the mirrors on this host need for a restart and do not use now, in bytes. The kernel counts it as available.
+func (h *Host) ReservedMemory(exceptGuest string) (bytes uint64) {
+	for _, p := range h.Processes() {
+		a, _ := h.guest(p.Guest)
+		_, s, _ := p.Said()
+		mirror := a.Runs() && a.Primary != p.Party && (a.Mirrored || a.Spec.Mode == pact.Mirror)
+		if p.Guest != exceptGuest && (mirror || s.Fact(link.FactAwaitsBoot, link.FactBooting) != nil) {
+			used, _ := p.Usage() // zero if it has just exited
+			bytes += a.Spec.MemoryBytes - min(used.MemoryBytes, a.Spec.MemoryBytes)
+		}
+	}
+	return bytes
+}

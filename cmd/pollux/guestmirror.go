@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
+)
+
+// showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal, otherwise as often as
+// the wait notices.
+func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string) (stop func()) {
+	terminal := window(unwatched(to)) != nil
+	if !terminal && noticeOf(to) == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	client, bar := p.client(), newProgress(to)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for every := time.Second; throttle.Sleep(ctx, every); {
+			g, err := client.Guest(ctx, guest)
+			if err != nil {
+				continue // the command itself reports errors
+			}
+			switch s := primaryStatus(g); {
+			case s.Fact(link.FactMemoryCopy) == nil:
+				bar.end()
+			case terminal:
+				bar.tell(int64(s.SyncDone), int64(s.SyncTotal))
+			default:
+				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s\n", plain.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal))
+				every = noticeRepeat
+			}
+		}
+	})
+	return func() {
+		cancel()
+		polling.Wait()
+		bar.end()
+	}
+}
