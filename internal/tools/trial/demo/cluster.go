@@ -352,7 +352,7 @@ func (c *cluster) createGuest(ctx context.Context) error {
 	args := []string{"guest", "create", guestName,
 		"--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "128M", "--cpus", "1",
 		"--disk", "size=256M", "--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24", "--start"}
-	if c.mode.Runs() { // a released program has no such option
+	if c.mode.Named() != pact.Checkpoints { // a released program has no such option
 		args = append(args, "--mode", string(c.mode))
 	}
 	_, err := c.hosts[0].command(ctx, "", args...)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -139,9 +140,13 @@ func (m *monitor) await(ctx context.Context, what string, wanted func(*console.G
 	}
 }
 
-// protected says whether the guest is protected between two different hosts.
+// protected says whether the guest is replicated between two different hosts, in the mode that it should have.
 func protected(g *console.Guest) bool {
-	return g.State == "protected" && g.Replica != "" && g.Replica != g.Primary
+	want := "protected"
+	if g.Spec.Mode == pact.Mirror {
+		want = link.ModeMirrored
+	}
+	return g.State == want && g.Replica != "" && g.Replica != g.Primary
 }
 
 // primary is what the primary's process last said; nil: nothing.

@@ -213,7 +213,7 @@ func (s *Stage) SetMode(ctx context.Context, m pact.OutputMode) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedPatience))
 	defer cancel()
 	return s.Await(ctx, "the guest was in mode "+string(m), func(p *link.Status) bool {
-		return (p.Lockstep != nil) == m.Runs() && (m != pact.AlwaysLockstep || InLockstep(p))
+		return (p.Mode == link.ModeMirrored) == (m == pact.Mirror) && (p.Lockstep != nil) == m.Runs() && (m != pact.AlwaysLockstep || InLockstep(p))
 	})
 }
 
