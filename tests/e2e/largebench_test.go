@@ -25,7 +25,7 @@ import (
 
 const (
 	changedBlocks = 50 << 20 / cbt.BlockBytes
-	benchRounds   = 3
+	benchRounds   = 5
 	// shortestWindow is for how long client waits are recorded at least, with and without an operation.
 	shortestWindow = 2 * time.Second
 )
@@ -80,9 +80,9 @@ func timed(fn func()) time.Duration {
 func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
 // measure runs an operation in rounds, each followed by an idle window of the same length. It returns the median time.
-func (l *large) measure(name string, rounds int, prepare, operation func()) time.Duration {
+func (l *large) measure(name string, prepare, operation func()) time.Duration {
 	var took, during, without []time.Duration
-	for i := range rounds {
+	for i := range benchRounds {
 		if prepare != nil {
 			prepare()
 		}
@@ -100,12 +100,17 @@ func (l *large) measure(name string, rounds int, prepare, operation func()) time
 	if ratio > 2 {
 		report = l.t.Errorf
 	}
-	report("RESULT %-24s %6.2f s; longest wait %6.1f ms, without %6.1f ms: %.1fx", name, median(took).Seconds(), median(during).Seconds()*1e3, median(without).Seconds()*1e3, ratio)
+	report("RESULT %-28s %6.2f s; longest wait %6.1f ms, without %6.1f ms: %.1fx; worst round %6.1f ms, without %6.1f ms", name, median(took).Seconds(),
+		median(during).Seconds()*1e3, median(without).Seconds()*1e3, ratio, slices.Max(during).Seconds()*1e3, slices.Max(without).Seconds()*1e3)
 	return median(took)
 }
 
 // awaitIdle waits for the end of background work, such as the verification of a backup.
 func (l *large) awaitIdle() {
+	for _, member := range []string{"a", "b", "c", "w"} { // the stage's polling alone can exceed the limit
+		defer l.Ignore(member, l.Ignored(member))
+		l.Ignore(member, true)
+	}
 	used := func() (total time.Duration) {
 		for _, host := range []string{"a", "b"} {
 			cpu, _ := l.Node(host).CPUTime("")
@@ -140,27 +145,61 @@ func TestBenchSparseDisks(t *testing.T) {
 	l := newLarge(t, demo.Options{Silence: time.Second}, 256<<20, sparseDisks...)
 	l.must(l.AddHost(t.Context(), "c"))
 	change := func() { l.scatter(changedBlocks) }
-	l.measure("first copy", 1, nil, func() { l.guest("hosts", "a,b"); l.protected() })
-	l.measure("control: set a note", benchRounds, nil, func() { l.guest("note", time.Now().String()) })
-	l.measure("full backup", benchRounds, func() { l.backups = t.TempDir() }, func() { l.backUp("b") })
-	l.measure("incremental backup", benchRounds, change, func() { l.backUp("b") })
-	l.measure("snapshot", benchRounds, nil, l.snapshot)
-	l.measure("export", benchRounds, change, func() {
+	from, to := "b", "c" // an odd number of rounds ends on b
+	nextHost := func() { from, to = to, from; l.deleteCopy(to) }
+	l.measure("first copy", func() { l.guest("hosts", "a", "--yes"); nextHost() }, func() { l.guest("hosts", "a,"+to); l.protected() })
+	l.measure("control: set a note", nil, func() { l.guest("note", time.Now().String()) })
+	l.measure("full backup", func() { l.backups = t.TempDir() }, func() { l.backUp("b") })
+	l.measure("incremental backup", change, func() { l.backUp("b") })
+	l.measure("snapshot", nil, l.snapshot)
+	l.measure("export", change, func() {
 		l.export(`at="nbd+unix:///?socket=$POLLUX_EXPORT"; nbdcopy "$at/disk0.nbd" null:
 			for d in $POLLUX_DISKS; do nbdinfo --map --totals "$at/$d.nbd"; done`)
 	})
 	round := 0
-	l.measure("restore as a new guest", benchRounds, func() { round++ }, func() {
+	l.measure("restore as a new guest", func() { round++ }, func() {
 		l.guest("restore", "--from", l.backups, "--as", fmt.Sprint("copy", round), "--isolated", "--yes")
 	})
 	size := 12
-	l.measure("grow by 1 TiB", benchRounds, func() { size++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("5=%dT", size)) })
-	l.measure("resync", benchRounds, func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
-	l.measure("replica move", 1, nil, func() {
-		l.guest("hosts", "a,c")
-		l.await("the new replica", func() bool { return l.protected().Replica == "c" })
+	l.measure("grow by 1 TiB", func() { size++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("5=%dT", size)) })
+	l.measure("resync", func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
+	l.measure("replica move", nextHost, func() {
+		l.guest("hosts", "a,"+to)
+		l.await("the new replica", func() bool { return l.protected().Replica == to })
 	})
 	t.Logf("RESULT failover: longest wait %v", l.longestWait(func() { l.failOver("a") }))
+}
+
+// deleteCopy makes sure that a host which has left the guest needs a full copy to return.
+func (l *large) deleteCopy(host string) {
+	l.await("the end of the guest's process", func() bool { return l.readBy(host) == 0 })
+	l.must(os.RemoveAll(filepath.Dir(l.disk(host))))
+	l.awaitIdle()
+}
+
+// Snapshots and clones on XFS, of a disk with 512 MiB of data that random writes after a snapshot have fragmented.
+func TestBenchReflinks(t *testing.T) {
+	if !benchSession(t) {
+		return
+	}
+	l := newLarge(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 200<<30), Silence: time.Second}, 512<<20)
+	clones := 0
+	measure := func(mode, host string) {
+		snapshot := func() { l.guest("snapshot create", fmt.Sprint("s", time.Now().UnixNano()), "--host", host) }
+		snapshot()
+		l.scatter(5000)
+		change := func() { l.scatter(changedBlocks); l.awaitIdle() }
+		l.measure("reflink snapshot, "+mode, change, snapshot)
+		l.measure("clone, "+mode, change, func() { clones++; l.guest("clone", fmt.Sprint("clone", clones), "--isolated") })
+		extents, err := exec.Command("/sbin/filefrag", l.disk(host)).Output()
+		l.must(err)
+		t.Logf("%s", extents)
+	}
+	l.connect()
+	measure("solo", "a")
+	l.guest("hosts", "a,b")
+	l.protected()
+	measure("protected", "b")
 }
 
 // The same scattered changes in 2 GiB and in 20 GiB of data, on XFS.
@@ -203,7 +242,7 @@ func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
 	l.thenRefreshed(func() { t.Logf("RESULT full backup: %v", timed(func() { l.backUp("b") })) })
 	change := func() { l.scatter(changedBlocks); l.awaitIdle() }
 	var counted int64
-	backup = l.measure("incremental backup", benchRounds, change, func() {
+	backup = l.measure("incremental backup", change, func() {
 		before := l.readBy("b")
 		l.backUp("b")
 		counted = max(counted, l.readBy("b")-before)
@@ -213,7 +252,7 @@ func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
 		t.Error("that is more than twice what has changed")
 	}
 	l.checkBackup("b")
-	snapshot = l.measure("snapshot", benchRounds, change, l.snapshot)
+	snapshot = l.measure("snapshot", change, l.snapshot)
 
 	l.must(os.RemoveAll(l.backups))
 	restic := func(args ...string) {
