@@ -23,6 +23,8 @@ type BackupBegun struct {
 	Host string `json:"host"`
 	// Job is the ID of the DiskJob that backs up a stopped guest.
 	Job string `json:"job,omitempty"`
+	// Task is the ID of the Task that backs up a running guest.
+	Task string `json:"task,omitempty"`
 }
 
 // Backup has a guest's disks copied into new files on a host. It does not wait for them.

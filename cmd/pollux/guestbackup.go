@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/plain"
@@ -69,7 +70,7 @@ files (NAME-disk0.raw and so on).`,
 					return err
 				}
 			} else if !r.DryRun {
-				switch b, err := p.backedUp(ctx, name, begun.Host, r.Directory); {
+				switch b, err := p.backedUp(ctx, name, begun, r.Directory); {
 				case ctx.Err() != nil:
 					return &exitError{exitTimeout, fmt.Errorf("the backup is still running: see `pollux guest status %s -o json`", plain.Shell(name))}
 				case err != nil:
@@ -98,7 +99,8 @@ files (NAME-disk0.raw and so on).`,
 }
 
 // backedUp waits for the end of a backup that a host's process was ordered to make.
-func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.Backup, error) {
+func (p *program) backedUp(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*link.Backup, error) {
+	host := begun.Host
 	for heard := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -111,6 +113,8 @@ func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.
 			if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host && p.Status != nil }); i >= 0 {
 				b := g.Processes[i].Status.BackupInto(dir)
 				switch {
+				case b == nil && p.taskSucceeded(ctx, guest, begun.Task):
+					return &link.Backup{Done: true}, nil
 				case b == nil:
 					return nil, fmt.Errorf("the guest's process on %s exited before the backup completed: run the command again", host)
 				case b.Done:
@@ -123,8 +127,19 @@ func (p *program) backedUp(ctx context.Context, guest, host, dir string) (*link.
 		if slices.Contains([]int{exitNoSuchGuest, exitForbidden}, exitCode(err)) {
 			return nil, err
 		}
+		if p.taskSucceeded(ctx, guest, begun.Task) { // a replica move that waited for the backup ends the process at once
+			return &link.Backup{Done: true}, nil
+		}
 		if time.Since(heard) > backupSilence {
 			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupSilence, err)
 		}
 	}
+}
+
+func (p *program) taskSucceeded(ctx context.Context, guest, id string) bool {
+	if id == "" { // the daemon is of an earlier version
+		return false
+	}
+	all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest})
+	return err == nil && slices.ContainsFunc(all.Tasks, func(t console.Task) bool { return t.ID == id && t.State == activity.Done })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -37,6 +38,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 		"series":   {true, []*console.Guest{tells(&link.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
 		"failed":   {false, []*console.Guest{tells(&link.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
 		"replaced": {false, []*console.Guest{tells(nil)}, time.Minute, exitFailed, "exited before the backup completed"},
+		"moved":    {false, []*console.Guest{tells(&link.Backup{}), silent}, 0, exitDone, "backed up to b"},
 		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "no backup status from b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -53,7 +55,11 @@ func TestABackupIsWaitedFor(t *testing.T) {
 					if err := json.NewDecoder(r.Body).Decode(&q); err != nil || q.Directory != "/backup/today" || q.Series != c.series {
 						t.Errorf("%+v, %v", q, err)
 					}
-					_ = json.NewEncoder(w).Encode(console.BackupBegun{Host: "b"})
+					_ = json.NewEncoder(w).Encode(console.BackupBegun{Host: "b", Task: name})
+					return
+				}
+				if strings.HasSuffix(r.URL.Path, "/tasks") {
+					_ = json.NewEncoder(w).Encode(console.Tasks{Tasks: []console.Task{{ID: "moved", State: activity.Done}, {ID: "replaced", State: activity.Failed}}})
 					return
 				}
 				g := c.answers[0]

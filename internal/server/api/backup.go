@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
+	"github.com/pollux-ha/pollux/internal/base/origin"
 )
 
 var StartBackup = declare(Declaration{
@@ -25,6 +26,8 @@ var StartBackup = declare(Declaration{
 	}
 	if !c.before.Runs() && !q.DryRun { // it runs as a disk job
 		o.Job, o.Index = consensus.NewID(), c.d.Node().Applied()
+	} else if !q.DryRun {
+		out.Task = origin.Of(c.ctx).Order
 	}
 	out.Host, out.Job, c.conflict.Host = host, o.Job, host
 	return c.forward(host, o), err

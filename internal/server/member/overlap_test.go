@@ -100,3 +100,15 @@ func TestOverlappingOperations(t *testing.T) {
 	p.w.does(begun, nil)
 	p.a.diskHolds("g", "disk 0 of a")
 }
+
+// Removing a host ends the process that has made the backup, so only the task still has the outcome.
+func TestBackupOutcomeSurvivesReplicaRemoval(t *testing.T) {
+	t.Parallel()
+	p := newPlanned(t)
+	begun, err := p.w.client.Backup(t.Context(), "g", console.BackupRequest{Directory: p.dir, Series: true})
+	p.ok(nil, err)
+	p.sees("the backup", func(b *console.Backups) bool { return b.Last != nil && b.Running == nil })
+	p.ok(p.w.client.SetHosts(t.Context(), "g", console.SetHostsRequest{Hosts: []string{"a"}}))
+	p.w.sees("the replica is gone", func(g *console.Guest) bool { return len(g.Processes) == 1 })
+	p.w.task("back up g", "done", func(t console.Task) bool { return t.ID == begun.Task })
+}
