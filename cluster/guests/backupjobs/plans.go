@@ -105,6 +105,13 @@ func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Pla
 	if err := j.p.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p, "before": s.Plan}); err != nil {
 		return err
 	}
+	if p.Calendar != (backupplan.Calendar{}) {
+		ctx, cancel := context.WithTimeout(ctx, postTime)
+		defer cancel()
+		if err := j.update(ctx, a, func(s *backupplan.State) error { s.HadCalendar = true; return nil }); err != nil {
+			return err
+		}
+	}
 	if err := j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operators.Name(operator)); err != nil {
 		return err
 	}

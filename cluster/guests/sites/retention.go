@@ -8,8 +8,10 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/pact/board"
 )
 
 const (
@@ -18,6 +20,24 @@ const (
 	// pruneRetry is the pause after a failure, because each attempt reads data.
 	pruneRetry = time.Hour
 )
+
+// Calendar returns the long-term retention of a site's copies, even if the site has been removed.
+func (s *Sites) Calendar(name string) backupplan.Calendar {
+	if t, _ := s.Find(name); t.From != nil {
+		return t.From.Calendar
+	}
+	c, _ := board.Read[backupplan.Calendar](s.p.Node.Document(site.RetentionKind, name)) // zero if there is none
+	return c
+}
+
+// saveCalendar is called before a site is removed.
+func (s *Sites) saveCalendar(ctx context.Context, t *site.Site) error {
+	old := s.p.Node.Document(site.RetentionKind, t.Name)
+	if t.From == nil || old.Version == 0 && t.From.Calendar == (backupplan.Calendar{}) {
+		return nil
+	}
+	return s.p.Node.Post(ctx, old, t.From.Calendar, "")
+}
 
 // pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving meanwhile.
 func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]time.Time) {

@@ -372,6 +372,9 @@ func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error 
 
 // Remove forgets a site. No file is deleted.
 func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
+	if err := s.saveCalendar(ctx, &t); err != nil {
+		return err
+	}
 	err := s.change(ctx, t.Name, nil, operator, "remove-site", map[string]any{})
 	for _, guest := range s.recorded(&t) {
 		if err == nil {

@@ -17,6 +17,8 @@ const errorMax = 1000
 type Record struct {
 	Created uint64  `json:"created"`        // of the guest
 	Last    *Backup `json:"last,omitempty"` // the last good one, planned or not
+	// HadCalendar says that a plan of the guest has had a Calendar. Its backups outlive that plan.
+	HadCalendar bool `json:"had_calendar,omitempty"`
 
 	// All that follows is about planned backups. A round is the attempts to make one of them.
 	Planned *Backup   `json:"planned,omitempty"` // the last good one
@@ -136,4 +138,6 @@ func (r *Record) Pruned(err error) {
 }
 
 // Unplan forgets what has come of a plan. An attempt under way comes to its end.
-func (r *Record) Unplan() { *r = Record{Created: r.Created, Last: r.Last, Claim: r.Claim} }
+func (r *Record) Unplan() {
+	*r = Record{Created: r.Created, Last: r.Last, HadCalendar: r.HadCalendar, Claim: r.Claim}
+}

@@ -18,6 +18,8 @@ import (
 const (
 	Kind       = "site"
 	RecordKind = "site-copy"
+	// RetentionKind is the backupplan.Calendar of a removed site, whose copies are still there.
+	RetentionKind = "site-retention"
 )
 
 // Limits and defaults. All sites together have no more records than the board takes of a kind.

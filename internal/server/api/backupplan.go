@@ -8,7 +8,6 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
@@ -31,7 +30,7 @@ var SetBackupPlan = declare(Declaration{
 		b.Change = &effect
 	}
 	// Lowering only a count of recent backups needs no confirmation, which released clients could not give.
-	allowed := q.AllowDeletion || old == nil || old.Policy == "" && old.Calendar == backupplan.Calendar{}
+	allowed := q.AllowDeletion || !state.HadCalendar && (old == nil || old.Policy == "")
 	if err := cmp.Or(c.d.Node().CheckLevel(plan.Level()), c.checkDeletion(effect, allowed)); err != nil {
 		return nil, err
 	}

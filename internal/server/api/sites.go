@@ -45,9 +45,9 @@ var SetSite = declare(Declaration{
 		t, err := c.Sites.CheckSend(c.ctx, q.SiteSettings, q.Token)
 		return func() error { return c.Sites.Send(c.ctx, t, q.Operator) }, err
 	}
-	if old, _ := c.Sites.Find(q.Name); old.From != nil && q.From.ShorterThan(old.From.Calendar) && !q.AllowDeletion { // as when only a new token is wanted
+	if old := c.Sites.Calendar(q.Name); q.From.ShorterThan(old) && !q.AllowDeletion { // as when only a new token is wanted
 		return nil, console.Errorf(console.CodeNeedsConfirmation,
-			"the site keeps recent%s copies, and would delete some: repeat that retention, or confirm with --allow-deletion (API: allow_deletion)", old.From.CalendarText())
+			"the site keeps recent%s copies, and would delete some: repeat that retention, or confirm with --allow-deletion (API: allow_deletion)", old.CalendarText())
 	}
 	t, err := c.Sites.CheckAccept(c.ctx, q.SiteSettings)
 	return func() (err error) {

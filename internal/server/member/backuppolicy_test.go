@@ -80,3 +80,20 @@ func TestBackupPolicies(t *testing.T) {
 	p.ok(c.RemoveBackupPolicy(ctx, "all", console.BackupOrder{}))
 	unplanned("g", "x")
 }
+
+func TestRemovedPlanStillGuardsItsBackups(t *testing.T) {
+	t.Parallel()
+	p := newPlanned(t)
+	plan := *p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }).Plan
+	plan.Keep, plan.FullEvery, plan.KeepYearly = 1, 1, 10
+	p.ok(p.set(plan))
+	for _, folder := range []string{"0001", "0002"} {
+		p.run()
+		p.made(folder, 1)
+	}
+	p.retains("yearly", "recent")
+	p.ok(p.w.client.RemoveBackupPlan(t.Context(), "g", console.BackupOrder{}))
+	plan.KeepYearly = 0
+	says(t, "a forgotten rule", second(p.set(plan)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
+	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: plan, AllowDeletion: true}))
+}

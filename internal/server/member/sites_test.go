@@ -142,6 +142,21 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	}
 	c.eventually("it knows its own level", func() bool { _, err := accept(1); return err != nil && strings.Contains(err.Error(), "no such file") })
 	p.ok(nil, os.Mkdir(depot, 0o700))
+
+	// Removing a site does not bypass the confirmation of a shorter retention.
+	keepYearly := func(years int, confirmed bool) error {
+		from := console.SiteFrom{Directory: depot, QuotaBytes: 1 << 20}
+		from.KeepYearly = years
+		_, err := c.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "north", From: &from}, AllowDeletion: confirmed})
+		if err == nil {
+			p.ok(c.client.RemoveSite(ctx, "north", console.SiteOrder{}))
+		}
+		return err
+	}
+	p.ok(nil, keepYearly(10, false))
+	says(t, "a forgotten rule", keepYearly(0, false), console.CodeNeedsConfirmation, "10 yearly")
+	p.ok(nil, keepYearly(0, true))
+
 	small, err := accept(100 << 10)
 	p.ok(nil, err)
 	says(t, "half a token", send(small.Token[:60], 0), console.CodeRefused, "not a token")
