@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -79,7 +80,7 @@ func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 		b = le.AppendUint32(b, m.RegionBytes)
 		b = append(b, byte(len(m.Disks)))
 		for _, words := range m.Disks {
-			b = le.AppendUint32(b, uint32(len(words)))
+			b = slices.Grow(le.AppendUint32(b, uint32(len(words))), 8*len(words))
 			for _, w := range words {
 				b = le.AppendUint64(b, w)
 			}

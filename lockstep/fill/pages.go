@@ -103,7 +103,10 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 			f.spare = f.spare[:n-1]
 		case f.made < batches:
 			f.made++
-			f.copied.slab = make([]byte, 0, f.cfg.Pages*checkpoint.PageSize)
+			f.mu.Unlock() // the guest's disk writes need it, and clearing megabytes takes milliseconds
+			slab = make([]byte, 0, f.cfg.Pages*checkpoint.PageSize)
+			f.mu.Lock()
+			f.copied.slab = slab
 		default:
 			return nil, nil, 0
 		}

@@ -4,14 +4,14 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
 // Receive is the third host's side, from its Welcome on. It returns why the connection is of no more use; hangUp closes that.
 func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoint.Writer, hangUp func()) error {
-	rest := courtesy.New(&courtesy.Thread{}, fencing.Boot)
+	giveWay, end := courtesy.Begin()
+	defer end()
 	for {
 		if err := w.Write(&checkpoint.DiskBase{Base: s.Base()}); err != nil {
 			return err
@@ -27,7 +27,7 @@ func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoin
 				hangUp()
 			}
 		}()
-		base, err := write(to, r, rest)
+		base, err := write(to, r, giveWay)
 		if err != nil {
 			select {
 			case first := <-told:
@@ -48,7 +48,7 @@ func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoin
 }
 
 // write takes the data of a round, and returns the base that ends it.
-func write(to *store.Ahead, r *checkpoint.Reader, rest *courtesy.Worker) (base checkpoint.BaseID, err error) {
+func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoint.BaseID, err error) {
 	for {
 		m, err := r.Next()
 		if err != nil {
@@ -59,7 +59,7 @@ func write(to *store.Ahead, r *checkpoint.Reader, rest *courtesy.Worker) (base c
 			if err := to.Write(m.DiskWrite); err != nil {
 				return base, err
 			}
-			rest.GiveWay()
+			giveWay()
 		case *checkpoint.DiskBase:
 			return m.Base, nil
 		default:

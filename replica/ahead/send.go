@@ -16,6 +16,9 @@ import (
 // ErrChanged says that a round is of no use: a disk has grown, come, gone or failed meanwhile.
 var ErrChanged = errors.New("the guest's disks have changed while they were copied: they are compared again")
 
+// runBytes limits a message, which both hosts process without a pause.
+const runBytes = checkpoint.MaxDataBytes / 4
+
 // Sender is the primary's side. After an error it is of no more use.
 type Sender struct {
 	s     *store.Store
@@ -161,7 +164,7 @@ func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoin
 		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", number, at)
 	}
 	run := &x.run
-	if n := run.Len(); n > 0 && (run.Offset+n != at || zero != (run.Zeros > 0) || n+int64(len(b)) > checkpoint.MaxDataBytes) {
+	if n := run.Len(); n > 0 && (run.Offset+n != at || zero != (run.Zeros > 0) || n+int64(len(b)) > runBytes) {
 		if err := x.flush(); err != nil {
 			return err
 		}

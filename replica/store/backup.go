@@ -37,9 +37,9 @@ type Target interface {
 	Sync() error
 }
 
-// Dated is a Target that keeps the time of the backup. It is told before Sync.
+// Dated is a Target that records the backup's point in time.
 type Dated interface {
-	// AsOf says that the backup has all that was written or committed before a time. People are told that they lose only what came later.
+	// AsOf is called before Sync. The backup contains every write that was completed or committed before this time.
 	AsOf(time.Time)
 }
 
@@ -122,7 +122,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 			return total, fmt.Errorf("allocate the backup of disk %d: %w", i, err)
 		}
 	}
-	for _, step := range []func() error{b.plan, o.Before, b.awaitCommitted, b.fix, b.copy, b.finish} {
+	for _, step := range []func() error{b.plan, o.Before, b.awaitCommitted, b.setPointInTime, b.copy, b.finish} {
 		if step == nil {
 			continue
 		}
@@ -185,16 +185,15 @@ func (b *backup) awaitCommitted() error {
 	return context.Cause(b.ctx)
 }
 
-// fix sets the point in time.
-func (b *backup) fix() error {
+func (b *backup) setPointInTime() error {
 	for _, d := range b.disks {
 		d.pass.Fix()
 	}
-	return b.fixWith(func(d *diskBackup) *cbt.Bitmap { return d.pass.Written() })
+	return b.setPointInTimeWith(func(d *diskBackup) *cbt.Bitmap { return d.pass.Written() })
 }
 
-// fixWith calls written for each disk while nobody writes. That returns the blocks written since just before fixWith.
-func (b *backup) fixWith(written func(*diskBackup) *cbt.Bitmap) error {
+// setPointInTimeWith calls written for each disk while nobody writes. That returns the blocks written since just before this call.
+func (b *backup) setPointInTimeWith(written func(*diskBackup) *cbt.Bitmap) error {
 	if b.Frozen != nil {
 		if err := b.Frozen.Freeze(); err != nil {
 			return err

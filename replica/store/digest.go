@@ -8,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
 )
 
 // ChunkBytes is the unit in which disks are compared for a resync.
@@ -44,6 +45,8 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 	if err := s.w.do(s.w.syncDisks); err != nil {
 		return err
 	}
+	giveWay, end := courtesy.Begin()
+	defer end()
 	here := s.since(there)
 	buf := make([]byte, ChunkBytes)
 	zero := digest(make([]byte, ChunkBytes))
@@ -87,6 +90,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 					return fmt.Errorf("read disk %s for its digests: %w", disk.Name(), err)
 				}
 				m.Digests = append(m.Digests, digest(buf[:n]))
+				giveWay()
 				c++
 			}
 			m.Last = c == chunks

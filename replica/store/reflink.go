@@ -52,7 +52,7 @@ func (b *backup) reflink(disks []*Disk, to []Target) error {
 			return err
 		}
 	}
-	for _, step := range []func() error{r.cloneAll, r.catchUp, b.Before, b.awaitCommitted, r.fixPoint, r.cloneRest, b.finish} {
+	for _, step := range []func() error{r.cloneAll, r.catchUp, b.Before, b.awaitCommitted, r.setPointInTime, r.cloneRest, b.finish} {
 		if step == nil {
 			continue
 		}
@@ -134,9 +134,9 @@ func (r *reflinkBackup) catchUp() error {
 	}
 }
 
-func (r *reflinkBackup) fixPoint() error {
+func (r *reflinkBackup) setPointInTime() error {
 	needed := r.takeWritten()
-	return r.fixWith(func(d *diskBackup) *cbt.Bitmap {
+	return r.setPointInTimeWith(func(d *diskBackup) *cbt.Bitmap {
 		number := d.view.disk.number
 		r.s.gate.mu.Lock()
 		defer r.s.gate.mu.Unlock()

@@ -153,7 +153,7 @@ func BenchmarkReflink(b *testing.B) {
 					for n := 0; len(done) == 0 && (!failover || n < 5); n++ {
 						w := r.randomWrite(4096)
 						measure("ack-"+name, func() { r.commit(w) })
-						time.Sleep(2 * time.Millisecond)
+						time.Sleep(2 * time.Millisecond) // the guest's write rate
 					}
 					if failover {
 						measure("failover-"+name, func() { r.s.Hurry(); r.must(takeOver(r.s, pact.Term(r.epoch), r.epoch)) })
@@ -167,15 +167,15 @@ func BenchmarkReflink(b *testing.B) {
 					measure("snapshot", func() { during("snapshot", false, snapshot) })
 					r.must(r.s.Flush())
 					during("delete", true, func() error {
-						defer time.Sleep(20 * time.Millisecond)
+						defer time.Sleep(20 * time.Millisecond) // at least as long as the idle window
 						f, err := os.OpenFile(r.Name(), os.O_RDWR, 0)
 						defer reflink.Release(f)
 						return errors.Join(err, os.Remove(r.Name()))
 					})
 					during("snapshot", true, snapshot)
-					during("idle", true, func() error { time.Sleep(20 * time.Millisecond); return nil })
+					during("idle", true, func() error { time.Sleep(20 * time.Millisecond); return nil }) // the baseline
 				}
-				during("idle", false, func() error { time.Sleep(worst["snapshot"]); return nil })
+				during("idle", false, func() error { time.Sleep(worst["snapshot"]); return nil }) // a baseline of equal length
 				r.must(r.s.Flush())
 				f, err := os.Create(r.Name() + ".whole")
 				r.must(err)

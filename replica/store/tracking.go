@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 	"os"
 	"time"
 
@@ -36,13 +35,9 @@ func (s *Store) openTracking() {
 		}
 		f, _ := cbt.OpenFile(d.Name()) // Enable reports that it is missing
 		d.tracker.Open(f, cbt.StampOf(d.File, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
-			region := int64(since.RegionBytes)
-			for k, word := range since.Disks[i] {
-				for ; word != 0; word &= word - 1 {
-					if !yield(int64(k*64+bits.TrailingZeros64(word))*region, region) {
-						return
-					}
-				}
+			region, end := int64(since.RegionBytes), int64(len(since.Disks[i]))*64
+			for at := since.Next(i, 0, end); at < end && yield(at*region, region); {
+				at = since.Next(i, at+1, end)
 			}
 		}})
 	}
@@ -71,13 +66,7 @@ func (s *Store) closeTracking() {
 // It works for a third of the time at most.
 func (s *Store) RefreshTracking(ctx context.Context, now time.Time) (total Scanned, err error) {
 	defer func() { s.saveTracking(s.Base()) }()
-	resumed := time.Now()
-	pace := func() {
-		if worked := time.Since(resumed); worked > time.Millisecond/2 {
-			throttle.Sleep(ctx, min(2*worked, time.Second))
-			resumed = time.Now()
-		}
-	}
+	pace := throttle.Pacer(ctx, 2)
 	for _, d := range s.Disks() {
 		if d.ReadOnly {
 			continue

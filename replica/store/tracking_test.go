@@ -232,7 +232,7 @@ func TestTrackingUnderConcurrentWrites(t *testing.T) {
 	defer stop()
 	var paused sync.Mutex
 	others.Go(func() {
-		for r := rand.New(rand.NewPCG(1, 2)); ctx.Err() == nil; time.Sleep(100 * time.Microsecond) {
+		for r := rand.New(rand.NewPCG(1, 2)); ctx.Err() == nil; time.Sleep(100 * time.Microsecond) { // the guest's write rate
 			offset, n := r.Int64N(2)*(cbt.SegmentBytes-1<<20)+r.Int64N(2<<20), 1+r.Int64N(2*cbt.BlockBytes)
 			paused.Lock()
 			if r.IntN(3) > 0 {

@@ -82,7 +82,7 @@ func TestRestoreWithoutPollux(t *testing.T) {
 	p.hides(p.from, disk)
 	for _, tool := range []string{"age", "qemu-img"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
+			t.Skip(err) // the rest restores with these tools alone
 		}
 	}
 	manual, err := os.ReadFile("../../../docs/encryption.md")

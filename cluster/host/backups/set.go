@@ -61,7 +61,7 @@ type disk struct {
 	bytes  int64  // of the image, once it is whole
 	rawEnd int64  // end of the data written to a raw file
 
-	writeback durable.Writeback
+	writeback durable.Flusher
 	source    *CloneSource // see BeginReflink
 }
 

@@ -123,14 +123,11 @@ func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
-	unsynced, writeback := 0, durable.Writeback{}
+	var writeback durable.Flusher
 	err := backups.Walk(ctx, from, func(data []byte, off int64) error {
 		_, err := f.WriteAt(data, off)
 		if err == nil {
 			err = writeback.Wrote(f, len(data))
-		}
-		if unsynced += len(data); err == nil && unsynced >= syncBytes {
-			unsynced, err = 0, f.Sync()
 		}
 		return err
 	}, tell)
@@ -139,9 +136,6 @@ func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell
 	}
 	return f.Sync()
 }
-
-// syncBytes is how much is written before it is made durable. Running guests and Raft's log may have to wait for that much on the same file system.
-const syncBytes = 32 << 20
 
 // Seal says that all disks are written.
 func (s *Staged) Seal() error {

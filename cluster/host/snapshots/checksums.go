@@ -75,6 +75,7 @@ func (d *diskCheck) readRange(offset, end int64, use useSums) error {
 		}
 		d.read[d.name] += int64(len(data))
 		d.progress(offset, d.disk.Bytes)
+		d.pace()
 	}
 	return context.Cause(d.ctx)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
 // A reflink snapshot gets its checksums when it is first verified. Blocks that it shares with a verified snapshot, the
@@ -41,7 +42,7 @@ func VerifyReflink(ctx context.Context, dir *os.Root, guest string, siblings []s
 		return nil // ScanReflink reports it
 	}
 	defer r.Close()
-	v := &verifier{Reflink: r, ctx: ctx, progress: progress}
+	v := &verifier{Reflink: r, ctx: ctx, progress: progress, pace: throttle.Pacer(ctx, 1)}
 	v.findBase(siblings)
 	defer v.setBase(nil)
 	if err := v.run(); !errors.Is(err, backups.ErrDamaged) {
@@ -56,7 +57,7 @@ func (r *Reflink) Suspect() bool { return r.touched || r.last.Damage != "" }
 // Check compares all data with the checksums, and returns how many bytes it has read of each disk. It records damage.
 // A snapshot that has no checksums yet is only read.
 func (r *Reflink) Check(ctx context.Context, progress func(done, all int64)) (map[string]int64, error) {
-	v := &verifier{Reflink: r, ctx: ctx, progress: progress, readOnly: true}
+	v := &verifier{Reflink: r, ctx: ctx, progress: progress, readOnly: true, pace: func() {}}
 	err := v.run()
 	return v.read, err
 }
@@ -97,6 +98,7 @@ type verifier struct {
 	result verification
 	read   map[string]int64
 	buffer []byte
+	pace   func()
 }
 
 // findBase chooses the closest intact sibling, preferring one that was verified recently.
@@ -168,6 +170,9 @@ func (v *verifier) replace(name string, write func(*os.File) error) error {
 func (v *verifier) verifyDisk(name string) error {
 	d, file := diskCheck{verifier: v, name: name, disk: v.Disks[name]}, v.file(name)+sumsSuffix
 	_ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_DONTNEED) // read from the medium
+	// Readahead would queue megabytes ahead of guests' flushes, mostly of shared blocks that need no reading.
+	_ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_RANDOM)
+	defer func() { _ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_NORMAL) }()
 	var err error
 	var baseSums *os.File
 	if v.base != nil && v.base.Disks[name].File != nil && !v.Suspect() {

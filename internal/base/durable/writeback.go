@@ -1,8 +1,10 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,4 +27,32 @@ func (w *Writeback) Wrote(f *os.File, n int) error {
 		return nil
 	}
 	return os.NewSyscallError("write back", err)
+}
+
+// Flusher is a Writeback that also flushes the device's write cache, which a guest's next flush would otherwise have to
+// do. The zero value is ready.
+type Flusher struct {
+	writeback Writeback
+	pending   int
+	fastest   time.Duration // of the flushes so far
+}
+
+// Wrote is like Writeback.Wrote.
+func (w *Flusher) Wrote(f *os.File, n int) error {
+	if w.pending += n; w.pending < flushBytes(w.fastest) {
+		return w.writeback.Wrote(f, n)
+	}
+	began := time.Now()
+	err := unix.Fdatasync(int(f.Fd()))
+	for errors.Is(err, unix.EINTR) {
+		err = unix.Fdatasync(int(f.Fd()))
+	}
+	took := time.Since(began)
+	*w = Flusher{fastest: min(took, cmp.Or(w.fastest, took))}
+	return os.NewSyscallError("fdatasync", err)
+}
+
+// flushBytes grows with the latency of a flush, so that hard disks and file servers keep their throughput.
+func flushBytes(latency time.Duration) int {
+	return min(max(1, int(latency.Milliseconds()))*writebackBytes, steadyBytes)
 }

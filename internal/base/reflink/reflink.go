@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
 const (
@@ -78,8 +80,8 @@ func cloneRange(dst, src *os.File, offset, end int64) error {
 	}
 }
 
-// Cloner clones pieces. It pauses for as long as it has held locks, so that writers keep up. The zero value is ready.
-type Cloner struct{ busy time.Duration }
+// Cloner clones pieces. It pauses for twice as long as it has held locks, so that writers keep up. The zero value is ready.
+type Cloner struct{ duty throttle.DutyCycle }
 
 // Piece clones the beginning of the range [offset, end), holes included, and returns where to continue.
 // The source may be written meanwhile.
@@ -103,10 +105,7 @@ func (c *Cloner) Piece(dst, src *os.File, offset, end int64) (next int64, err er
 }
 
 func (c *Cloner) pause(busySince time.Time) {
-	if c.busy += time.Since(busySince); c.busy > time.Millisecond {
-		time.Sleep(min(c.busy, time.Second))
-		c.busy = 0
-	}
+	c.duty.Pause(context.Background(), 2*time.Since(busySince))
 }
 
 // writeBack cleans the pages of a range. It shortens the range while that takes long, because more get dirty meanwhile.
