@@ -42,7 +42,7 @@ func VerifyReflink(ctx context.Context, dir *os.Root, guest string, siblings []s
 		return nil // ScanReflink reports it
 	}
 	defer r.Close()
-	v := &verifier{Reflink: r, ctx: ctx, progress: progress, pace: throttle.Pacer(ctx, 1)}
+	v := &verifier{Reflink: r, ctx: ctx, progress: progress}
 	v.findBase(siblings)
 	defer v.setBase(nil)
 	if err := v.run(); !errors.Is(err, backups.ErrDamaged) {
@@ -57,7 +57,7 @@ func (r *Reflink) Suspect() bool { return r.touched || r.last.Damage != "" }
 // Check compares all data with the checksums, and returns how many bytes it has read of each disk. It records damage.
 // A snapshot that has no checksums yet is only read.
 func (r *Reflink) Check(ctx context.Context, progress func(done, all int64)) (map[string]int64, error) {
-	v := &verifier{Reflink: r, ctx: ctx, progress: progress, readOnly: true, pace: func() {}}
+	v := &verifier{Reflink: r, ctx: ctx, progress: progress, readOnly: true}
 	err := v.run()
 	return v.read, err
 }
@@ -133,6 +133,9 @@ func (v *verifier) setBase(base *Reflink) {
 
 func (v *verifier) run() (err error) {
 	v.result, v.read, v.buffer = verification{Time: time.Now().UTC()}, map[string]int64{}, make([]byte, readBytes)
+	if v.pace = throttle.Pacer(v.ctx, 1); v.readOnly { // a user is waiting
+		v.pace = func() {}
+	}
 	for _, disk := range slices.Sorted(maps.Keys(v.Disks)) {
 		if err = v.verifyDisk(disk); err != nil {
 			err = fmt.Errorf("%s: %w", v.file(disk), err)
