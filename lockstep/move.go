@@ -70,8 +70,12 @@ func (t *twin) watchLinks(now time.Duration) {
 
 // watchStream decides whether a stream stays on its link.
 func (t *twin) watchStream(s *stream, now time.Duration) {
+	before := s.bytesAcked
 	if p, ok := s.delivered(); !ok || p {
 		s.lastDelivered = now
+	}
+	if s.bytesAcked != before {
+		s.lastProgress = now
 	}
 	s.makeRoom(now, t.calls.Peer().Shared)
 	if s.links.Len() == 1 {

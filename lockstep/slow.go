@@ -1,6 +1,7 @@
 package lockstep
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -84,6 +85,12 @@ func (s *slowness) backOff(now time.Duration) time.Duration {
 	}
 	s.waited, s.dropped = 0, now
 	return now + s.rest
+}
+
+// drains reports that the oldest epoch is late only because the link is slow, for a guest that may be mirrored. The backlog of memory must not
+// cost it the replica that it is about to fall back to.
+func (t *twin) drains(s *stream, now, limit time.Duration) bool {
+	return t.e.core.Assignment().MayMirror() && now-cmp.Or(t.flight.epochs[0].sentAt, s.lastProgress) <= limit
 }
 
 // fallBack makes the replica a mirror for a while, if the guest's policy says so.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -149,7 +150,7 @@ func TestMirrorInTrouble(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if session(t) {
-				m := newMirrored(t, time.Second, append([]string{"--memory", "128M"}, sparseDisks...)...)
+				m := newMirrored(t, time.Second, append([]string{"--memory", "256M"}, sparseDisks...)...)
 				run(m)
 				m.powerCut()
 			}
@@ -200,26 +201,31 @@ func (m *mirrored) moves() {
 
 // dirty has the guest write so many pages a second.
 func (m *mirrored) dirty(rate int) {
-	r, err := m.conn.Do("LEDGER.DIRTY", fmt.Sprint(rate), "4096", "8192")
+	r, err := m.conn.Do("LEDGER.DIRTY", fmt.Sprint(rate), "4096")
 	if err != nil || r.Type == history.ErrorReply {
 		m.t.Fatalf("LEDGER.DIRTY: %+v, %v", r, err)
 	}
 }
 
-// limitLink limits replication from a host, in bytes a second; 0 ends that.
-func (m *mirrored) limitLink(host string, rate uint64) {
-	m.must(m.Node(host).Impair(testbed.Replication, testbed.Outbound, testbed.Impairment{Rate: rate}))
+// limitLink limits replication to a host with a token bucket. Not every kernel has the emulator that Impair needs.
+func (m *mirrored) limitLink(host, rate string) (lift func()) {
+	port, err := m.Node(host).Port(testbed.Replication)
+	m.must(err)
+	cable, err := net.InterfaceByIndex(port)
+	m.must(err)
+	run(m.t, "", "tc", "qdisc", "replace", "dev", cable.Name, "root", "tbf", "rate", rate, "burst", "128k", "limit", "1m").done(m.t)
+	return func() { run(m.t, "", "tc", "qdisc", "del", "dev", cable.Name, "root") } // the cable goes with a host that is off
 }
 
 func (m *mirrored) fallsBack() {
 	m.guest("set", "--on-slow-replica", "mirror=1s")
 	before := m.setMode(pact.Checkpoints)
-	m.limitLink("a", 10<<20)
+	lift := m.limitLink("b", "80mbit")
 	m.dirty(50000)
 	m.awaitFact(link.FactFallback)
 	m.until("the fallback", func(g *console.Guest) bool { return g.State == link.ModeMirrored })
 	m.dirty(0)
-	m.limitLink("a", 0)
+	lift()
 	if g := m.until("the return", func(g *console.Guest) bool { return g.State == "protected" }); g.Term != before.Term+2 {
 		m.t.Errorf("the fallback leads from term %d to %d: the guest has lost its replica on the way", before.Term, g.Term)
 	}
@@ -234,14 +240,14 @@ func (m *mirrored) interruptsCopies() {
 		m.dirty(50000)
 		m.await("the guest to fill its memory", func() bool { return m.guestMemory(g.Primary) >= max(used, 32<<20) })
 		m.dirty(0)
-		m.limitLink(g.Primary, 2<<20)
+		lift := m.limitLink(g.Replica, "16mbit")
 		go func() {
 			_, err := m.Node("w").Command(m.t.Context(), "", "guest", "switchover", largeGuest)
 			done <- err
 		}()
 		m.awaitFact(link.FactSwitchover)
 		disturb(g)
-		m.limitLink(g.Primary, 0)
+		lift()
 		return g, <-done
 	}
 	g, err := during(func(*console.Guest) { m.guest("reset", "--yes") })
