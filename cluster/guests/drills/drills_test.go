@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -88,6 +89,7 @@ func replicaHost(t *testing.T, memory uint64) (*Drills, pact.Assignment) {
 	ctx, cancel := context.WithCancel(t.Context())
 	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: tasks.New(ctx), Node: consensustest.Alone(t, "a"), Records: records.New(zap.NewNop())}
 	p.Operators = operators.NewLog("a", nil, records.New(zap.NewNop()), zap.NewNop())
+	p.Keepers = keeper.New(keeper.Parts{Config: p.Config, Log: p.Log, Tasks: p.Tasks})
 	p.SavesMemory = func(string) bool { return false }
 	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
 	p.Config.Timeouts.Propose = config.Duration(time.Minute)
@@ -96,6 +98,18 @@ func replicaHost(t *testing.T, memory uint64) (*Drills, pact.Assignment) {
 	consensustest.Guest(t, p.Node, "g", spec, pact.Command{Kind: pact.Start, By: a}, pact.Command{Kind: pact.Protect, By: a, Other: b, Epoch: 1})
 	g, _ := p.Node.Guest("g")
 	return New(p), g
+}
+
+func TestADrillOfAMirrorComparesNothing(t *testing.T) {
+	g := pact.Assignment{Mode: pact.Protected, Mirrored: true, Spec: pact.Spec{Nets: []pact.NetSpec{{}}}}
+	q := drill.Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, CompareSeconds: 1}
+	if _, err := Check(g, q); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "omit --compare") {
+		t.Errorf("on request: %v", err)
+	}
+	scheduled := drill.Result{Request: q, State: drill.Passed, Booted: true}
+	if got := scheduled.Words(); !strings.Contains(got, "booted from the mirrored disks, so responses were not compared") {
+		t.Error(got)
+	}
 }
 
 func TestAHostWithoutTheMemoryRefuses(t *testing.T) {

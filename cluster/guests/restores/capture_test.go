@@ -24,6 +24,7 @@ func TestOnlyACopyThatStayedCurrentIsKept(t *testing.T) {
 		onA, onB bool
 	}{
 		"no change":                 {from, true, true},
+		"mirrored and back":         {pact.Assignment{Mode: pact.Protected, Term: 4, ModeChanges: 2, Tenure: 1, Primary: a, Replica: b}, true, true},
 		"the replica was dropped":   {pact.Assignment{Mode: pact.Solo, Term: 3, Tenure: 1, Primary: a}, true, false},
 		"dropped and filled again":  {pact.Assignment{Mode: pact.Protected, Term: 4, Tenure: 1, Primary: a, Replica: b}, true, false},
 		"the primary was replaced":  {pact.Assignment{Mode: pact.Solo, Term: 3, Tenure: 3, Primary: b}, false, false},

@@ -42,7 +42,7 @@ func (k *Keeper) tendRestart(a pact.Assignment, p *process.Process) (delaysStop 
 	if !stops || k.stop.unbooted.IsZero() {
 		return false
 	}
-	// The process marks its disks as current when it boots. If it were stopped before that, the next start would need the lost host.
+	// Only a process that has booted confirms its disk marker. After a stop without the marker, the next start would need the lost host.
 	k.stop.byForce = true
 	return len(a.Unproven) > 0 && time.Since(k.stop.unbooted) < Grace
 }

@@ -18,6 +18,8 @@ func TestGoals(t *testing.T) {
 	}
 	const on, off = pact.DesiredRunning, pact.DesiredStopped
 	before := guest(pact.Protected, on, 2, 1)
+	mirrored := guest(pact.Protected, on, 3, 1)
+	mirrored.Mirrored, mirrored.ModeChanges = true, 1
 	for name, c := range map[string]struct {
 		goal    goal
 		now     pact.Assignment
@@ -34,6 +36,9 @@ func TestGoals(t *testing.T) {
 		"stop taken back":                        {goalStopped, before, 0, false, operators.ErrSuperseded},
 		"switchover lost":                        {goalSwitched, before, time.Hour, false, refusal.ErrTimeout},
 		"replica lost during a switchover":       {goalSwitched, guest(pact.Protected, on, 4, 1), 0, false, guests.ErrSwitchoverAborted},
+		"mode change during a switchover":        {goalSwitched, mirrored, 0, false, nil},
+		"mode change during a renewal":           {goalRenewed, mirrored, 0, false, nil},
+		"only mirrored":                          {goalProtected, mirrored, 0, false, nil},
 		"suspending":                             {goalSuspended, before, 0, false, nil},
 		"suspend lost":                           {goalSuspended, before, time.Hour, false, refusal.ErrTimeout},
 		"protected":                              {goalProtected, before, 0, true, nil},

@@ -83,7 +83,8 @@ type fake struct {
 	backups int
 	// backupFiles is how many files of it have come.
 	backupFiles int
-	held        []*os.File       // those of one that stands still
+	held        []*os.File // those of one that stands still
+	mirror      fakeMirror
 	monitor     *display.Monitor // nil: nobody has asked for the screen
 }
 
@@ -150,6 +151,9 @@ func (f *fake) serve(c *link.Conn, address string) {
 	f.daemons++
 	f.giveUpBackup("the daemon has ended")
 	follows := []string{link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop}
+	if f.cfg.Spec.Cmdline != "old" {
+		follows = append(follows, link.Mirrors)
+	}
 	if f.cfg.Spec.Cmdline != "unencrypted" {
 		follows = append(follows, link.EncryptsMemory)
 	}
@@ -172,7 +176,7 @@ func (f *fake) serve(c *link.Conn, address string) {
 func (f *fake) status() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := link.Status{Guest: f.cfg.Guest, Party: f.cfg.Party, Role: link.RoleWaiting, Term: f.a.Term, Mode: string(f.a.Mode),
+	s := link.Status{Guest: f.cfg.Guest, Party: f.cfg.Party, Role: link.RoleWaiting, Term: f.a.Term, Mode: string(f.a.ReportedMode()),
 		Detail: fmt.Sprintf("drops after %d ms %s; %d daemons", f.a.Spec.DropReplicaMS, f.faults, f.daemons)}
 	switch f.cfg.Party {
 	case f.a.Primary:
@@ -184,6 +188,7 @@ func (f *fake) status() {
 		s.Off = f.off
 	}
 	s.Backup = f.backup
+	f.mirrorStatus(&s)
 	if s.LackedRoom = f.lacked; f.full {
 		s.NoRoom = "disk 0 waits for room"
 	}
@@ -321,6 +326,10 @@ func (f *fake) take(m link.Message) {
 		case m.Order.Kind == link.OrderRelease && primary && f.cfg.Spec.Cmdline != "old":
 			f.alone = f.a.Replica
 			f.propose(pact.Command{Kind: pact.GoSolo})
+		case m.Order.Kind == link.OrderBoot:
+			f.mirror.booted = f.a.Restarted
+		case m.Order.Kind == link.OrderSwitchover && primary && f.a.Mirrored:
+			f.mirror.switchover = true
 		case m.Order.Kind == link.OrderSwitchover && primary && f.cfg.Spec.Cmdline != "stays":
 			f.propose(pact.Command{Kind: pact.Switchover, Epoch: 50})
 		}
@@ -412,6 +421,7 @@ func (f *fake) assigned(a pact.Assignment) {
 		return
 	}
 	was := f.a
+	f.mirror.switchover = f.mirror.switchover && a.RoleChanges() == was.RoleChanges()
 	f.a = a
 	if a.Runs() && a.Primary == f.cfg.Party && was.Primary != a.Primary {
 		_ = os.WriteFile(filepath.Join(filepath.Dir(f.cfg.ControlSocket), f.cfg.Guest+tookSuffix), nil, 0o600)
@@ -440,7 +450,7 @@ func (f *fake) assigned(a pact.Assignment) {
 func (f *fake) act() {
 	self := f.cfg.Party
 	f.mourn()
-	if !f.a.Runs() || f.a.Primary != self || f.a.IsGone(self) {
+	if !f.a.Runs() || f.a.Primary != self || f.a.IsGone(self) || f.awaitsBoot() {
 		return
 	}
 	if f.a.CurrentDisk.Host != self.Host || f.a.CurrentDisk.Term < f.a.Tenure {
@@ -456,6 +466,7 @@ func (f *fake) act() {
 		f.propose(pact.Command{Kind: pact.Mark})
 		return
 	}
+	f.changeMode()
 	if f.peer.Party == f.alone {
 		return
 	}
@@ -468,7 +479,7 @@ func (f *fake) act() {
 		go f.watch(c)
 	}
 	if f.stream != nil && f.a.Mode == pact.Solo && !f.peer.Party.IsZero() {
-		f.propose(pact.Command{Kind: pact.Protect, Other: f.peer.Party, Epoch: 40})
+		f.propose(pact.Command{Kind: pact.Protect, Other: f.peer.Party, Epoch: 40, Mirrored: f.wantsMirror()})
 	}
 }
 

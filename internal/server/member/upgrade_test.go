@@ -221,6 +221,15 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	restarts := spec()
 	restarts.OnPoweroff = pact.PoweroffRestart
 	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: pact.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
+	mirrors := mirrorSpec()
+	says(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeRefused, "upgrade")
+	says(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
+	says(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
+	if released := all[old[0]].client; level == 3 {
+		says(t, "mirror mode at an old member", second(released.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeInvalid, `mode "mirror"`)
+		says(t, "the fallback at an old member", second(released.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeInvalid, "mirror_after_ms")
+		says(t, "such a guest at an old member", second(released.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeInvalid, `mode "mirror"`)
+	}
 	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
 	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
 	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")

@@ -134,7 +134,7 @@ var orders = []order[*console.Guest]{
 		call: bind(api.Switchover, func(_ *console.Guest, q *formValues) console.SwitchoverRequest {
 			return console.SwitchoverRequest{Drill: q.Get("drill"), Wait: noWait}
 		})},
-	{ID: "fault", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "Kills the process that runs %[1]s, to test failover. If %[1]s is not protected, this causes an outage.",
+	{ID: "fault", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "Kills the process that runs %[1]s, to test failover. Unless %[1]s is fault tolerant, this causes an outage.",
 		fits: runs, call: bind(api.InjectFault, func(g *console.Guest, _ *formValues) console.FaultRequest {
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: "kill"}, Confirm: g.Name}
 		})},
