@@ -29,7 +29,7 @@ func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string
 				continue // the command itself reports errors
 			}
 			switch s := primaryStatus(g); {
-			case s.Fact(link.FactMemoryCopy) == nil:
+			case s.Fact(link.FactMemoryCopy) == nil || s.SyncTotal == 0:
 				bar.end()
 			case terminal:
 				bar.tell(int64(s.SyncDone), int64(s.SyncTotal))
