@@ -142,7 +142,7 @@ var seen = map[string]string{
 		readiness.Cluster: AtRisk Sentence
 		readiness.Guest: Name Sentence State
 		readiness.Host: Moves Name Sentence
-		readiness.Loss: Alone Guests Member Sentence
+		readiness.Loss: Alone Guests Member Restarts Sentence
 		hostinfo.FileSystem: For Path`,
 	"operators": `
 		alarms.Alarm: Detail

@@ -174,7 +174,7 @@ func TestATakeoverIsAnswered(t *testing.T) {
 // A setting of 0 is told as what it means: 0 minutes without protection would be a promise.
 func TestSettingsAreToldAsTheyAre(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
-	for _, want := range []string{"not set (no objective)", "not set (the host&#39;s default)", "not set (it always waits for its replica)", "not set", "a, b"} {
+	for _, want := range []string{"not set (no objective)", "not set (the host&#39;s default)", "throttle", "not set", "a, b"} {
 		if !strings.Contains(page, "<small>"+want+"</small>") {
 			t.Errorf("%q is missing in\n%s", want, page)
 		}
