@@ -15,6 +15,8 @@ const (
 	checkEntitled = "entitled takeover"
 	checkStale    = "no stale start"
 	checkWrites   = "no acknowledged write lost"
+	checkRead     = "no stale read"
+	checkTolerant = "fault tolerance"
 	checkMemory   = "memory as it was written"
 	checkLog      = "event log"
 	checkProgress = "progress"
@@ -22,7 +24,7 @@ const (
 
 // Checks lists them.
 func Checks() []string {
-	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkMemory, checkLog, checkProgress}
+	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkMemory, checkLog, checkProgress}
 }
 
 // checks is what somebody outside could see of a guest, and what must hold of it.
@@ -43,6 +45,8 @@ type started struct {
 	party pact.Party
 	term  pact.Term
 	from  *event
+	// restart is the step in which it booted on a mirror; 0: it did not.
+	restart int
 }
 
 // acknowledged notes what a replica holds when it has said that it holds more.
@@ -67,7 +71,8 @@ func (c *checks) committed(cmd pact.Command, before, after pact.Assignment) {
 			w.fail(checkEntitled, "%s gives the guest to %s, which was not entitled (%s, replica %s)", cmd.Kind, short(after.Primary), before.Mode, short(before.Replica))
 		}
 	}
-	if after.Mode == pact.Protected && !c.holds(after.Replica).contains(c.frontier) {
+	c.hasMemory()
+	if after.Mode == pact.Protected && !c.holds(after.Replica).contains(promised(&after, c.frontier)) {
 		w.fail(checkOutput, "%s makes %s a replica that lacks what was seen outside: it holds %d, %d was seen", cmd.Kind, short(after.Replica), c.holds(after.Replica).number(), c.frontier.number())
 	}
 	if cmd.Kind == pact.Start && before.Runs() {
@@ -105,6 +110,11 @@ func (c *checks) started(p *process, a *pact.Assignment, cold bool) {
 	if !entitled {
 		w.fail(checkEntitled, "%s runs the guest in term %d, and no committed entry says so", short(p.party), a.Term)
 	}
+	s := started{party: p.party, term: a.Term, from: from}
+	if p.restarted {
+		s.restart = w.steps
+		c.restarted(p, a, from)
+	}
 	// One that was beaten before it began may run for a moment; what it then emits is looked at.
 	if c.g.truth().Term == a.Term {
 		c.goesOn(p, a, from, cold)
@@ -122,7 +132,7 @@ func (c *checks) started(p *process, a *pact.Assignment, cold bool) {
 			}
 		})
 	}
-	c.starts = append(c.starts, started{p.party, a.Term, from})
+	c.starts = append(c.starts, s)
 }
 
 // goesOn looks at what the one who has the guest goes on from.
@@ -187,11 +197,17 @@ func (c *checks) emitted(p *process, a pact.Assignment, f *event) {
 		w.fail(checkStale, "%s emits in its tenure from term %d on, its disk is %q with a marker of term %d", short(p.party), a.Tenure, d.state, d.term)
 	}
 	for _, s := range c.starts {
+		if s.term > a.Term && s.restart != 0 && !s.from.contains(f) && s.from.contains(f.lastWrite()) {
+			if f.born > s.restart {
+				w.fail(checkRead, "%s emits event %d, which happened after %s had restarted the guest", short(p.party), f.number(), short(s.party))
+			}
+			return // a late reply from before the restart
+		}
 		if s.term > a.Term && s.party != p.party && !s.from.contains(f) {
 			w.fail(checkVoice, "%s emits event %d in term %d, %s goes on since term %d from event %d", short(p.party), f.number(), a.Term, short(s.party), s.term, s.from.number())
 		}
 	}
-	if t := c.g.truth(); t.Mode == pact.Protected && t.Primary == p.party && !c.holds(t.Replica).contains(f) {
+	if t := c.g.truth(); t.Mode == pact.Protected && t.Primary == p.party && !c.holds(t.Replica).contains(promised(t, f)) {
 		w.fail(checkOutput, "%s emits event %d while protected, the replica %s holds %d", short(p.party), f.number(), short(t.Replica), c.holds(t.Replica).number())
 	}
 	switch {
@@ -234,8 +250,12 @@ func (c *checks) stuck() string {
 	switch {
 	case p == nil || !p.alive || p.engine == nil:
 		return "the primary is not there"
-	case p.engine.core.Mode() != "protected":
+	case !p.engine.core.Steady():
 		return "the primary is not protected"
+	case t.Mirrored != (t.Spec.Mode == pact.Mirror):
+		return "the guest is not in the wanted mode"
+	case t.Mirrored && w.processes[t.Replica].side.image.memory != freedMemory:
+		return "the mirror keeps memory"
 	case p.machine.off:
 		return "the guest is off"
 	case p.machine.state.number()-c.frontier.number() > 200:

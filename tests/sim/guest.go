@@ -10,6 +10,8 @@ type event struct {
 	saves  *event // seen with it: that all up to there was flushed to the disk
 	depth  int
 	output bool  // seen outside, if it gets out
+	reads  bool  // it has not written to the disk
+	born   int   // the step of the schedule in which it happened first
 	lived  bool  // by a primary, whose flushes saves tells of
 	page   uint8 // of its memory, that it has written
 }
@@ -39,7 +41,7 @@ func (w *World) then(e *event, output bool, page int) *event {
 	}
 	next := &w.blank[0]
 	w.blank = w.blank[1:]
-	*next = event{parent: e, depth: e.number() + 1, output: output, page: uint8(page)}
+	*next = event{parent: e, depth: e.number() + 1, output: output, page: uint8(page), born: w.steps, reads: w.writesIn > 0 && !w.one(w.writesIn)}
 	if e != nil && e.next == nil && w.lockstep() {
 		e.next = next
 	}
@@ -48,7 +50,7 @@ func (w *World) then(e *event, output bool, page int) *event {
 
 // common is the newest event that both have done.
 func common(a, b *event) *event {
-	for a != b {
+	for a != b && a != nil {
 		if a.number() >= b.number() {
 			a = a.parent
 		} else {
@@ -83,6 +85,12 @@ func newGuest(w *World, index int, name string, first int) *guest {
 	order := []string{w.nodes[first].name, w.nodes[1-first].name}
 	w.guests = append(w.guests, g)
 	spec := pact.Spec{Hosts: order, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+	if w.mirrors() && w.one(2) {
+		spec.Mode = pact.Mirror
+	}
+	if w.mirrors() && index > 0 {
+		spec.StartAfter = []string{w.guests[0].name}
+	}
 	w.raft.commit(pact.Command{Kind: pact.Create, Guest: name, ID: "create-" + name, Spec: &spec, Desired: pact.DesiredRunning})
 	return g
 }

@@ -44,7 +44,7 @@ type agreement struct {
 
 // wishes reports whether the replica is to run from an epoch that is being sealed.
 func (e *engine) wishes(final bool) bool {
-	e.agree.asked = e.w.lockstep() && !final && e.core.Assignment().Mode == pact.Protected && !e.w.one(8)
+	e.agree.asked = e.w.lockstep() && !final && e.core.Assignment().FaultTolerant() && !e.w.one(8)
 	return e.agree.asked
 }
 
@@ -217,17 +217,8 @@ func lockstepMutants() []*Mutant {
 			},
 		},
 		{
-			Name: "takes over from the image although a run was heard",
-			decisions: func(_ *side, _ replica.Event, all []replica.Action) []replica.Action {
-				all = slices.Clone(all)
-				for i, a := range all {
-					if a, ok := a.(replica.Activate); ok {
-						a.Run = 0
-						all[i] = a
-					}
-				}
-				return all
-			},
+			Name:      "takes over from the image although a run was heard",
+			decisions: activating(func(a *replica.Activate) { a.Run = 0 }),
 		},
 		{Name: "a run goes on after a newer epoch was acknowledged", runsOn: true},
 		{

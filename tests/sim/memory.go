@@ -86,7 +86,7 @@ func (e *engine) damaged(page int, needed bool) {
 			return
 		}
 		if e.begun && !e.over && !e.closed && e.p.machine.memory.bad.has(page) {
-			dirty := !e.logging || (e.p.machine.dirty&^e.p.machine.forgotten | e.p.machine.unwatched).has(page)
+			dirty := !e.logging || e.mirror.memory != fullMemory || (e.p.machine.dirty&^e.p.machine.forgotten | e.p.machine.unwatched).has(page)
 			held := !slices.ContainsFunc(e.inflight, func(ep *epoch) bool { return ep.pages.has(page) || ep.number <= e.image.whole })
 			e.feed(primary.Damaged{Page: uint32(page), Dirty: dirty, Held: held || e.w.mutant.forgetsFlight, Needed: needed})
 		}
@@ -180,12 +180,18 @@ func (s *side) losePage(page int) {
 
 // lostWith are the pages of no use once an epoch has come: a difference needs what it is one to.
 func (i *image) lostWith(m *sent) pageSet {
+	if m.memory == disksOnly {
+		return 0
+	}
 	return (i.lost | i.memory.bad&m.deltas) &^ (m.pages &^ m.deltas)
 }
 
 // store takes the pages of an epoch.
 func (i *image) store(m *sent) {
 	i.lost, i.older = i.lostWith(m), i.memory.holds
+	if m.memory == disksOnly {
+		i.memory = freedMemory
+	}
 	for page := range pages {
 		if m.pages.has(page) && !i.lost.has(page) {
 			i.memory.holds[page] = m.holds[page]
@@ -197,7 +203,7 @@ func (i *image) store(m *sent) {
 // copies answers a primary that has lost a page.
 func (x *session) copies(m pagesWanted) {
 	s := x.s
-	_, whole := s.core.Acked()
+	whole := s.core.HoldsMemory()
 	answer := pageCopy{page: m.page, epoch: s.image.epoch}
 	if known := s.image.lost.has(m.page) && !s.w.mutant.wrongCopy; whole && s.image.epoch >= m.epoch && !known {
 		if s.image.memory.bad.has(m.page) {
@@ -261,7 +267,7 @@ func (t *trouble) rotPage() bool {
 		return false
 	}
 	s, page := p.side, t.rng.IntN(pages)
-	if _, whole := s.core.Acked(); !whole || s.core.State() != replica.Replica || s.image.memory.bad.has(page) {
+	if !s.core.HoldsMemory() || s.core.State() != replica.Replica || s.image.memory.bad.has(page) {
 		return false
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.sessions)), func(x *session) bool { return x.accepted && !x.over }) {

@@ -32,6 +32,7 @@ type (
 		before, sum    digest
 		base, state    *event // it brings what happened between; whole: it completes a copy of everything
 		whole, run     bool
+		memory         memoryMode
 		frames         []*event
 		pages, deltas  pageSet // deltas: differences to what was sent before
 		holds          [pages]*event

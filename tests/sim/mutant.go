@@ -12,6 +12,7 @@ type Mutant struct {
 	Name string
 	// Stuck: it endangers nobody, the guest just does not come back.
 	Stuck bool
+	check string // that has to find it; empty: any
 
 	events    func(*engine, primary.Event) primary.Event
 	actions   func(*engine, primary.Event, []primary.Action) []primary.Action
@@ -28,17 +29,19 @@ type Mutant struct {
 	flushLies       bool       // tells the guest that its writes are durable at once
 	silentStart     bool       // starts a guest without a word in the event log
 	silentTakeover  bool
-	vain            bool // starts successors of a replica while its right has not ended, and ends them at once
-	staleOrder      bool // follows an operator's order that was given before the guest ran again elsewhere
-	wrongCopy       bool // gives away copies of pages that it knows to be wrong
-	olderCopy       bool // answers for pages before the newest epoch has been applied
-	forgetsHarvest  bool // takes pages that a failed capture has harvested for clean
-	forgetsFlight   bool // takes pages that are on their way to the replica for its own
-	earlyImage      bool // saves the last epoch that was captured before the order to suspend
-	credulous       bool // takes any word of a run for the frame that waits
-	runsOn          bool // lets a run go on after the next epoch
-	forgetsPage     bool // takes over without all that a run has written
-	unlogged        bool // follows an operator's order that it could not log
+	vain            bool               // starts successors of a replica while its right has not ended, and ends them at once
+	staleOrder      bool               // follows an operator's order that was given before the guest ran again elsewhere
+	wrongCopy       bool               // gives away copies of pages that it knows to be wrong
+	olderCopy       bool               // answers for pages before the newest epoch has been applied
+	forgetsHarvest  bool               // takes pages that a failed capture has harvested for clean
+	forgetsFlight   bool               // takes pages that are on their way to the replica for its own
+	earlyImage      bool               // saves the last epoch that was captured before the order to suspend
+	credulous       bool               // takes any word of a run for the frame that waits
+	runsOn          bool               // lets a run go on after the next epoch
+	forgetsPage     bool               // takes over without all that a run has written
+	dropsMemory     func(*engine) bool // stops sending memory although the core needs it
+	freeReads       bool               // lets output out at once if the mirror has all writes before it
+	unlogged        bool               // follows an operator's order that it could not log
 }
 
 func (m *Mutant) toPrimary(e *engine, ev primary.Event) primary.Event {

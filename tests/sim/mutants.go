@@ -11,7 +11,7 @@ import (
 
 // Mutants are deliberate mistakes. The checks must find each of them.
 func Mutants() []*Mutant {
-	return slices.Concat(primaryMutants(), replicaMutants(), pactMutants(), driverMutants(), lockstepMutants())
+	return slices.Concat(primaryMutants(), replicaMutants(), pactMutants(), driverMutants(), lockstepMutants(), mirrorMutants())
 }
 
 // without leaves out the actions that a mistaken primary forgets.
@@ -249,7 +249,7 @@ func pactMutants() []*Mutant {
 				if v.Applied && c.Kind == pact.Promote && v.Assignment.Term == before.Term+1 {
 					r.edit(c.Guest, func(a *pact.Assignment) {
 						a.Term, a.Tenure = before.Term, before.Term
-						a.Unproven = nil
+						a.Unproven, a.Restarted = nil, min(a.Restarted, a.Tenure)
 					})
 				}
 				return v

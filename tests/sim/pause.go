@@ -45,7 +45,7 @@ func (e *engine) kick() {
 func (e *engine) pause() {
 	defer e.kick()
 	if e.epochs.Paused(e.epochFacts()) {
-		if s := e.stream; !e.unreadable(s.fill != nil && s.fill.left <= 1) {
+		if s := e.stream; e.mirror.memory == disksOnly || !e.unreadable(s.fill != nil && s.fill.left <= 1) {
 			e.seal(s)
 		}
 	}
@@ -63,11 +63,11 @@ func (e *engine) seal(s *stream) {
 	complete, _ := e.epochs.Captured(e.epochFacts(), &epochs.Capture{
 		Number: n, At: e.p.now(), Copied: whole && s.fill.left > 0, Sent: !whole || s.fill.left == 0, Spoke: len(frames) > 0,
 	})
-	taken, holds := e.takePages(whole && complete)
+	taken, holds := e.takeMemory(whole && complete)
 	ep := &epoch{
 		number: n, term: e.core.Term(), syncing: !complete, final: order == epochs.HandOver,
 		whole: whole && complete, base: e.captured, state: e.p.machine.state, frames: frames, captured: e.p.now(),
-		pages: taken, holds: holds, run: e.wishes(isFinal),
+		pages: taken, holds: holds, run: e.wishes(isFinal), memory: e.mirror.memory,
 	}
 	e.captured = ep.state
 	e.inflight = append(e.inflight, ep)
@@ -78,6 +78,6 @@ func (e *engine) seal(s *stream) {
 		e.image = held{party: s.party, whole: n}
 		s.fill = nil
 	}
-	e.step(primary.Captured{Epoch: n, Complete: complete, Final: isFinal})
+	e.step(primary.Captured{Epoch: n, Complete: complete, Final: isFinal, NoMemory: ep.memory != fullMemory})
 	s.poke()
 }

@@ -49,10 +49,11 @@ const (
 	calmDouble                    // proposals that are committed several times
 	calmRates                     // hosts whose clocks run at different rates
 	calmLockstep                  // replicas that run the guest too
-	calmAll      = calmBusy | calmLost | calmDouble | calmRates | calmLockstep
+	calmMirror                    // mirror mode
+	calmAll      = calmBusy | calmLost | calmDouble | calmRates | calmLockstep | calmMirror
 )
 
-var calmNames = []string{"busy", "lost", "double", "rates", "lockstep"}
+var calmNames = []string{"busy", "lost", "double", "rates", "lockstep", "mirror"}
 
 func (c Calm) String() string {
 	var s []string
@@ -101,11 +102,14 @@ func NewPlan(seed uint64) Plan {
 	if seed%3 != 0 {
 		p.Calm |= calmLockstep
 	}
+	if seed%5 >= 2 {
+		p.Calm |= calmMirror
+	}
 	// Each schedule has its own selection: two kinds of fault that meet often find more than all that meet
 	// now and then.
 	kinds := make([]int, 0, 2*len(faultKinds))
 	for i, k := range faultKinds {
-		if i == respite || k.rare != 0 && !one(k.rare) {
+		if i >= modeChange || k.rare != 0 && !one(k.rare) {
 			continue
 		}
 		for range max(1, k.weight) {
@@ -116,6 +120,12 @@ func NewPlan(seed uint64) Plan {
 	kinds = kinds[:1+rng.IntN(min(len(kinds), 14))]
 	if !slices.ContainsFunc(kinds, func(k int) bool { return !faultKinds[k].order }) {
 		kinds = append(kinds, 0) // orders alone are no faults
+	}
+	if p.Calm&calmMirror == 0 {
+		kinds = append(kinds, slices.Repeat([]int{modeChange}, 1+len(kinds)/4)...)
+		if one(2) {
+			kinds = append(kinds, isolation)
+		}
 	}
 
 	p.Faults = make([]Fault, 0, 160)

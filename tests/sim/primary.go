@@ -30,11 +30,12 @@ type engine struct {
 	suspends   bool
 	standstill *saved // of a guest that is suspended; nil: it may still run
 
-	p     *process
-	w     *World
-	core  *primary.Core
-	out   outlet
-	agree agreement
+	p      *process
+	w      *World
+	core   *primary.Core
+	out    outlet
+	agree  agreement
+	mirror mirror
 
 	begun, over, closed, done bool
 
@@ -67,6 +68,7 @@ type epoch struct {
 	term           pact.Term
 	syncing, final bool
 	whole, run     bool
+	memory         memoryMode
 	base, state    *event
 	frames         []*event
 	pages          pageSet
@@ -111,6 +113,7 @@ func (e *engine) begin(s start) {
 	}
 	e.out.seal(s.last)
 	e.step(primary.Begin{Assignment: s.assignment, Last: s.last})
+	e.chooseMode()
 	e.unlock()
 	e.p.timer(heartbeat, e.pulse)
 	e.connect()
@@ -185,6 +188,10 @@ func (e *engine) step(ev primary.Event) {
 			e.p.after(e.w.small(), func() { e.end(a) })
 		}
 	}
+	e.followMode()
+	if e.switchedAt == 0 && e.core.Switching() {
+		e.switchedAt = e.p.now()
+	}
 	switch ev.(type) {
 	case primary.Acked, primary.Agreed, primary.Captured, primary.Retry:
 		if parting && !e.core.Parting() {
@@ -245,7 +252,7 @@ func (e *engine) gap() {
 
 func (e *engine) output(f *event) {
 	e.gap()
-	if e.out.put(f) {
+	if e.w.mutant.freeReads && e.mirrorHasWritesOf(f) || e.out.put(f) {
 		e.p.host.g.checks.emitted(e.p, e.core.Assignment(), f)
 	} else if e.core.Gated() && e.compared() {
 		e.unlock()
@@ -271,7 +278,11 @@ func (e *engine) beUrgent() {
 	})
 }
 
-func (e *engine) assigned(a *pact.Assignment) { e.feed(primary.Assigned{Assignment: *a}) }
+func (e *engine) assigned(a *pact.Assignment) {
+	e.feed(primary.Assigned{Assignment: *a})
+	e.chooseMode()
+}
+
 func (e *engine) answered(id string, v *pact.Verdict) {
 	e.feed(primary.Answered{ID: id, Verdict: v})
 }
@@ -287,7 +298,7 @@ const restMost = time.Second
 
 // shed has the guest go on without its replica.
 func (e *engine) shed(why string) {
-	if e.core.Mode() != "protected" {
+	if !e.core.Steady() {
 		return
 	}
 	e.rests = e.p.now() + e.w.upTo(restMost)
@@ -296,9 +307,6 @@ func (e *engine) shed(why string) {
 
 func (e *engine) orderSwitchover() {
 	e.step(primary.SwitchoverOrdered{})
-	if e.switchedAt == 0 && e.core.Switching() {
-		e.switchedAt = e.p.now()
-	}
 	e.unlock()
 }
 
@@ -335,6 +343,7 @@ func (e *engine) pulse() {
 		return
 	}
 	e.tick()
+	e.chooseMode()
 	e.unlock()
 	e.epochs.Pulse(e.epochFacts())
 	e.kick()

@@ -48,6 +48,7 @@ type process struct {
 	// resumes is the suspension for which it was started. It has loaded its image, and has resumed the guest.
 	resumes         pact.Term
 	loaded, resumed bool
+	restarted       bool // it has booted the guest when it last became the primary
 
 	alive       bool
 	frozenSince time.Duration

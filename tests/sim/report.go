@@ -26,11 +26,12 @@ type Budget struct {
 type Report struct {
 	Schedules, Events, Steps, Starts, Outputs, Healed int
 	Agreed, TakenFromRun                              int // of Outputs and of Starts
+	Restarts                                          int // of Starts
 	NoFault, Short                                    int // schedules without any fault, or with fewer than ShortEvents events before all was well
 	Took                                              time.Duration
 	Lengths                                           [16]int // schedules by the power of two of these events
-	Faults                                            [32]int
-	WithFault                                         [32]int // schedules that had one
+	Faults                                            [maxFaultKinds]int
+	WithFault                                         [maxFaultKinds]int // schedules that had one
 	Applied                                           map[pact.Kind]int
 	Reached                                           map[State]int
 	Slowest                                           time.Duration // the longest way back to protection
@@ -97,6 +98,7 @@ func (r *Report) add(w *World) bool {
 	r.Starts += s.Starts
 	r.Outputs += s.Outputs
 	r.Healed += s.Healed
+	r.Restarts += s.Restarts
 	r.Agreed += s.Agreed
 	r.TakenFromRun += s.TakenFromRun
 	for i, n := range s.Faults {
@@ -145,6 +147,7 @@ func (r *Report) merge(o *Report) {
 	r.Starts += o.Starts
 	r.Outputs += o.Outputs
 	r.Healed += o.Healed
+	r.Restarts += o.Restarts
 	r.Agreed += o.Agreed
 	r.TakenFromRun += o.TakenFromRun
 	r.NoFault += o.NoFault
@@ -168,6 +171,7 @@ func (r *Report) Print(out io.Writer) {
 	fmt.Fprintf(out, "%d schedules in %v: %d events (%d each), %d steps; guests began to run %d times, %d outputs were seen outside, %d damaged pages healed\n",
 		r.Schedules, r.Took.Round(time.Millisecond), r.Events, r.Events/n, r.Steps, r.Starts, r.Outputs, r.Healed)
 	fmt.Fprintf(out, "in lockstep: %d outputs left by agreement, %d guests went on from a run\n", r.Agreed, r.TakenFromRun)
+	fmt.Fprintf(out, "in mirror mode: %d restarts\n", r.Restarts)
 	fmt.Fprintf(out, "without any fault: %d; with fewer than %d events before all was well: %d\n", r.NoFault, ShortEvents, r.Short)
 	fmt.Fprintf(out, "the longest way back to protection: %v, %d steps (seed %d)\n", r.Slowest.Round(time.Millisecond), r.SlowestSteps, r.SlowestSeed)
 
@@ -200,6 +204,9 @@ func (r *Report) Never() []string {
 	if r.Healed == 0 {
 		s = append(s, "healed page")
 	}
+	if r.Restarts == 0 {
+		s = append(s, "restart on a mirror")
+	}
 	if r.Agreed == 0 || r.TakenFromRun == 0 {
 		s = append(s, "takeover in lockstep")
 	}
@@ -208,7 +215,7 @@ func (r *Report) Never() []string {
 			s = append(s, "fault "+k.name)
 		}
 	}
-	for _, k := range []pact.Kind{pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.SetHosts, pact.Saved, pact.ImageLost} {
+	for _, k := range []pact.Kind{pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.SetHosts, pact.Saved, pact.ImageLost, pact.DropMemory, pact.ProtectMemory} {
 		if r.Applied[k] == 0 {
 			s = append(s, "command "+string(k))
 		}
@@ -230,7 +237,7 @@ const MutantBudget = 20_000
 func FindMutant(m *Mutant, most int) Found {
 	for n := range most {
 		w := NewWorld(NewPlan(uint64(n+1)), m, false)
-		if w.Run() == nil || (w.failed.Check == checkProgress) != m.Stuck {
+		if w.Run() == nil || (w.failed.Check == checkProgress) != m.Stuck || m.check != "" && w.failed.Check != m.check {
 			continue // it also does harm that anybody would see
 		}
 		return Found{m, n + 1, &Failure{w.plan, w.failed}}

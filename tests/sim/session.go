@@ -88,7 +88,7 @@ func (x *session) epoch(m *sent) {
 	}
 	x.waiting = m
 	x.end.busy = true
-	x.s.step(replica.Staged{Conn: x.id, Epoch: m.number, Term: m.term, Syncing: m.syncing, Final: m.final, Run: m.run, Lost: x.s.image.lostWith(m)|x.s.losing != 0})
+	x.s.step(replica.Staged{Conn: x.id, Epoch: m.number, Term: m.term, Syncing: m.syncing, Final: m.final, Run: m.run, NoMemory: m.memory != fullMemory, Lost: x.s.image.lostWith(m)|x.s.losing != 0})
 }
 
 // decided takes the state machine's word on this session.
@@ -168,6 +168,7 @@ func (x *session) decided(a replica.Action) {
 		if told {
 			s.p.host.g.checks.acknowledged(s.p, s.image.state)
 		}
+		s.p.host.g.checks.hasMemory()
 		s.runFrom(acked.Run)
 		x.free()
 	case replica.Drop:

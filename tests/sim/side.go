@@ -90,6 +90,9 @@ func (s *side) step(ev replica.Event) {
 		}
 		s.do(a)
 	}
+	if before != replica.Activating && s.core.AwaitsBoot() {
+		s.awaitBoot()
+	}
 	if after := s.core.State(); after != before && s.w.tracing {
 		s.p.trace("is %s now", after)
 	}
@@ -152,6 +155,9 @@ func (s *side) do(a replica.Action) {
 		limit, grace := silence, time.Duration(0)
 		if a.FirstContact {
 			grace = contact
+		}
+		if a.HeadStart {
+			grace = headStart
 		}
 		if s.core.State() == replica.Syncing {
 			limit *= link.SyncSilences
@@ -300,6 +306,9 @@ func (s *side) activate(a replica.Activate, decided time.Duration, done func()) 
 		}
 		if !s.w.mutant.silentTakeover {
 			s.p.host.events.note(s.w, s.p, line{kind: lineTakeover, guest: s.p.host.g, party: s.p.party, term: a.Assignment.Term})
+		}
+		if s.p.restarted = a.Restart; a.Restart {
+			s.p.machine.memory, frames, ran = loaded(d.holds), nil, nil
 		}
 		s.p.begin(start{assignment: a.Assignment, last: s.image.epoch, sum: s.image.sum, frames: append(frames, ran...), since: decided})
 		s.handOver(done)

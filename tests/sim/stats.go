@@ -6,19 +6,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
+const maxFaultKinds = 40
+
 // Stats is what a schedule was like.
 type Stats struct {
 	Steps        int // things that happened: messages, timers, threads that came to something
 	Events       int // of those, what the decisions were given: events of the cores, commands of the pact
 	Troubled     int // of Events, those before all was well
 	Time         time.Duration
-	Faults       [32]int // by kind
-	Faulty       bool    // there was a fault among them, not orders alone
-	Starts       int     // a guest began to run
-	Outputs      int     // that were seen outside
-	Healed       int     // pages, with the replica's copy
-	Agreed       int     // of Outputs, those that left because a run had said them too
-	TakenFromRun int     // of Starts, those from a run
+	Faults       [maxFaultKinds]int // by kind
+	Faulty       bool               // there was a fault among them, not orders alone
+	Starts       int                // a guest began to run
+	Outputs      int                // that were seen outside
+	Healed       int                // pages, with the replica's copy
+	Agreed       int                // of Outputs, those that left because a run had said them too
+	TakenFromRun int                // of Starts, those from a run
+	Restarts     int                // of Starts, those on a mirror
 	Settled      time.Duration
 	SettledSteps int
 	Applied      map[pact.Kind]int

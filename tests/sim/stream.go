@@ -91,7 +91,7 @@ func (s *stream) move() {
 	e.p.timer(silence, func() { s.moveFailed("no other link works in time") })
 	e.p.after(e.w.small(), func() {
 		e.stream, e.calling = nil, false
-		e.epochs.StreamGone()
+		e.streamGone()
 		e.kick()
 		e.connect()
 	})
@@ -126,7 +126,7 @@ func (s *stream) finish(why string) {
 	e.unlock()
 	e.p.after(e.w.small(), func() { // the sender has to come back first
 		e.stream = nil
-		e.epochs.StreamGone()
+		e.streamGone()
 		if s.fill != nil || e.image.party != s.party {
 			e.forgetImage()
 		}
@@ -291,6 +291,9 @@ func (s *stream) startFill() string {
 	e.forgetImage()
 	e.mirroring = true
 	e.p.machine.dirty, e.p.machine.unwatched = 0, allPages
+	if e.core.NeedsMemory() {
+		e.mirror.memory = fullMemory
+	}
 	e.epochs.Fill()
 	s.fill = &fill{left: 1 + e.w.rng.IntN(4)}
 	s.sentUpTo = e.core.Captured()
@@ -374,8 +377,10 @@ func (s *stream) poke() {
 				continue
 			}
 			s.sentUpTo = ep.number
-			m := &sent{number: ep.number, term: ep.term, syncing: ep.syncing, final: ep.final, before: s.chain, whole: ep.whole, run: ep.run, base: ep.base, state: ep.state, frames: ep.frames, pages: ep.pages, deltas: ep.pages & s.cached, holds: ep.holds}
-			s.cached |= ep.pages
+			m := &sent{number: ep.number, term: ep.term, syncing: ep.syncing, final: ep.final, before: s.chain, whole: ep.whole, run: ep.run, memory: ep.memory, base: ep.base, state: ep.state, frames: ep.frames, pages: ep.pages, deltas: ep.pages & s.cached, holds: ep.holds}
+			if s.cached |= ep.pages; ep.memory == disksOnly {
+				s.cached = 0
+			}
 			s.chain = s.chain.chain(ep.number, ep.state)
 			m.sum = s.chain
 			ep.sum = m.sum

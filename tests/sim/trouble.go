@@ -49,11 +49,16 @@ var faultKinds = []faultKind{
 	{name: "guest-killed", do: (*trouble).killGuest, rare: 25, order: true},
 	{name: "host-leaves", do: (*trouble).hostLeaves, rare: 3, order: true},
 	{name: "suspend", do: (*trouble).suspend, rare: 5, order: true},
+	{name: "mode-change", do: (*trouble).changeMode, order: true},
+	{name: "primary-isolated", do: (*trouble).isolate},
 	{name: "respite", do: (*trouble).respite, order: true},
 }
 
 // respite is the last of them: it parts rounds of faults, and is not drawn.
 var respite = len(faultKinds) - 1
+
+// These two come only in schedules with mirror mode.
+var modeChange, isolation = respite - 2, respite - 1
 
 // trouble is a fault as it happens, with choices of its own.
 type trouble struct {
@@ -434,7 +439,7 @@ func (t *trouble) move() bool {
 // shed has a guest go on without a replica that can't keep up.
 func (t *trouble) shed() bool {
 	p := t.primary()
-	if p == nil || p.engine.core.Mode() != "protected" {
+	if p == nil || !p.engine.core.Steady() {
 		return false
 	}
 	p.trace("has waited for its replica for too long")

@@ -25,6 +25,7 @@ type World struct {
 	hostile      bool
 	slow         int // messages of the twins take up to so many milliseconds
 	pace         time.Duration
+	writesIn     int           // one in so many events writes to the disk; 0: all do
 	journalLag   time.Duration // of a replica's disk
 	incarnations pact.Incarnation
 	streams      uint64
@@ -53,6 +54,9 @@ func NewWorld(p Plan, m *Mutant, tracing bool) *World {
 	w.now = time.Second
 	w.pace = time.Duration(2+w.rng.IntN(12)) * time.Millisecond
 	w.journalLag = []time.Duration{3 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond}[w.rng.IntN(3)]
+	if w.mirrors() {
+		w.writesIn = []int{1, 3, 100}[w.rng.IntN(3)]
+	}
 	w.raft = newRaft(w)
 	for i, name := range []string{"a", "b"} {
 		w.nodes[i] = newNode(w, i, name)

@@ -39,7 +39,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "of its faults only those with these numbers: 3,7, or none")
 	flag.Uint64Var(&o.salt, "salt", 0, "with another environment")
 	flag.IntVar(&o.guests, "guests", 0, "with so many guests: 1 or 2")
-	flag.StringVar(&o.calm, "calm", "", "without these disturbances: busy,lost,double,rates,lockstep")
+	flag.StringVar(&o.calm, "calm", "", "without these disturbances: busy,lost,double,rates,lockstep,mirror")
 	flag.DurationVar(&o.length, "length", 0, "all is well after so long")
 	flag.IntVar(&o.schedules, "schedules", 0, "so many random schedules")
 	flag.DurationVar(&o.limit, "time", 0, "at most so long")

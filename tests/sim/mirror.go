@@ -1,0 +1,199 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	primary "github.com/pollux-ha/pollux/lockstep/core"
+	replica "github.com/pollux-ha/pollux/replica/core"
+)
+
+// headStart is how much longer than the detection time a mirror waits after it has lost its stream.
+const headStart = 200 * time.Millisecond
+
+// mirrors reports whether guests may be mirrored in this schedule.
+func (w *World) mirrors() bool { return w.plan.Calm&calmMirror == 0 }
+
+// memoryMode is what an epoch carries of the guest's memory.
+type memoryMode uint8
+
+const (
+	fullMemory memoryMode = iota
+	disksOnly
+	memoryCopy
+)
+
+// freed is the content of a page that a mirror has given back.
+var (
+	freed       = &event{}
+	freedMemory = memory{holds: [pages]*event{freed, freed, freed, freed}}
+)
+
+// mirror models the engine's part in mirror mode.
+type mirror struct {
+	wanted   bool          // as the core was told
+	fallback time.Duration // until then the replica counts as too slow for memory
+	memory   memoryMode
+	uncopied pageSet
+}
+
+func (e *engine) chooseMode() {
+	on := e.p.newest.Spec.Mode == pact.Mirror || e.p.now() < e.mirror.fallback
+	if e.begun && on != e.mirror.wanted {
+		e.mirror.wanted = on
+		e.feed(primary.MirrorWanted{On: on})
+	}
+}
+
+// followMode stops replicating the memory, or starts to copy it, after a step of the core.
+func (e *engine) followMode() {
+	m, early := &e.mirror, e.w.mutant.dropsMemory
+	switch {
+	case !e.core.NeedsMemory() || early != nil && early(e):
+		if m.memory != disksOnly {
+			m.memory = disksOnly
+			e.epochs.End()
+		}
+	case m.memory == disksOnly && e.core.Mirrored() && e.stream != nil && e.stream.up:
+		m.memory, m.uncopied = memoryCopy, allPages
+		e.p.machine.dirty, e.p.machine.unwatched = 0, 0
+	}
+	if m.memory == memoryCopy && e.w.one(2) {
+		e.epochs.End()
+	}
+}
+
+// streamGone gives up a memory copy. The next stream starts it again.
+func (e *engine) streamGone() {
+	e.epochs.StreamGone()
+	if e.mirror.memory == memoryCopy {
+		e.mirror.memory = disksOnly
+	}
+}
+
+// takeMemory is takePages in any mode. A copy marks some more pages as dirty for each epoch.
+func (e *engine) takeMemory(whole bool) (pageSet, [pages]*event) {
+	m := &e.mirror
+	if m.memory == disksOnly {
+		return 0, [pages]*event{}
+	}
+	taken, holds := e.takePages(whole)
+	if m.memory == memoryCopy {
+		if m.uncopied &^= taken; m.uncopied == 0 {
+			m.memory = fullMemory
+		}
+		e.p.machine.dirty = m.uncopied & pageSet(e.w.rng.Uint32())
+	}
+	return taken, holds
+}
+
+// awaitBoot models a restart that waits for its start order. The disk is marked at once, and the daemon allows the boot later.
+func (s *side) awaitBoot() {
+	a, _ := s.core.Assignment()
+	s.later(func(done func()) {
+		s.p.after(s.w.diskDelay(), func() {
+			defer done()
+			d := &s.p.host.disk
+			if d.broken {
+				s.step(replica.Failed{Err: "the disk can't be written"})
+				return
+			}
+			if d.holds = s.image.state; s.run != nil && s.run.told > 0 {
+				d.holds = s.run.state
+			}
+			d.flush(d.holds)
+			d.state, d.term, d.torn = "current", a.Tenure, false
+		})
+	})
+	s.p.after(s.w.upTo(500*time.Millisecond), func() { s.step(replica.MayBoot{}) })
+}
+
+// changeMode is an operator's change of mode or the fallback from a slow replica. Some are reversed before they are complete.
+func (t *trouble) changeMode() bool {
+	if !t.w.mirrors() {
+		return false
+	}
+	soon := t.upTo([]time.Duration{10, 60, 600}[t.rng.IntN(3)] * time.Millisecond)
+	if p := t.primary(); p != nil && t.one(4) {
+		p.trace("falls back to a mirror for %v", soon)
+		p.engine.mirror.fallback = p.now() + soon
+		p.engine.chooseMode()
+		return true
+	}
+	g := t.guest()
+	if g.toggleMode(); t.one(2) {
+		t.w.after(soon, g.toggleMode)
+	}
+	return true
+}
+
+// isolate cuts a primary off from its replica and from Raft for long enough that a mirror restarts the guest, often during a mode change.
+func (t *trouble) isolate() bool {
+	p := t.primary()
+	if p == nil || !p.engine.core.Steady() {
+		return false
+	}
+	if t.w.mirrors() && (!p.newest.Mirrored || t.one(2)) {
+		p.host.g.toggleMode()
+	}
+	t.w.after(t.upTo(15*time.Millisecond), func() {
+		if d := 2*headStart + t.upTo(time.Second); t.w.hostile {
+			t.w.cutLink(0, d)
+			t.w.cutLink(1, d)
+			t.away(p.host.node, d, true, true)
+		}
+	})
+	return true
+}
+
+func (g *guest) toggleMode() {
+	mode := pact.Mirror
+	if g.truth().Spec.Mode == mode {
+		mode = pact.Checkpoints
+	}
+	g.w.ids++
+	g.w.tracef("         guest %s is set to %s", g.name, mode)
+	g.w.raft.commit(pact.Command{Kind: pact.SetMode, Guest: g.name, Term: g.truth().Term, Mode: mode, ID: "mode-" + strconv.Itoa(g.w.ids)})
+}
+
+// lastWrite is the newest event up to e that has written to the disk.
+func (e *event) lastWrite() *event {
+	for e != nil && e.reads {
+		e = e.parent
+	}
+	return e
+}
+
+// promised is what an assignment's replica must hold before an event is seen outside.
+func promised(a *pact.Assignment, seen *event) *event {
+	if a.Mirrored {
+		return seen.lastWrite()
+	}
+	return seen
+}
+
+// hasMemory checks that the replica of a fault-tolerant guest has every page, damaged or not.
+func (c *checks) hasMemory() {
+	t := c.g.truth()
+	if p := c.w.processes[t.Replica]; t.FaultTolerant() && p.engine == nil && slices.Contains(p.side.image.memory.holds[:], freed) {
+		c.w.fail(checkTolerant, "term %d is fault tolerant, and the replica %s lacks memory", t.Term, short(p.party))
+	}
+}
+
+// restarted checks a failover that boots the guest.
+func (c *checks) restarted(p *process, a *pact.Assignment, disk *event) {
+	c.w.Stats.Restarts++
+	at := slices.IndexFunc(c.g.history, func(o pact.Assignment) bool { return o.Term == a.Term })
+	if at < 1 || !c.g.history[at-1].Mirrored {
+		c.w.fail(checkTolerant, "%s restarts a guest in term %d that was not mirrored", short(p.party), a.Term)
+	}
+	if c.g.truth().Term != a.Term {
+		return
+	}
+	if write := c.frontier.lastWrite(); !disk.contains(write) {
+		c.w.fail(checkWrites, "%s restarts from event %d, and output has followed the write of event %d", short(p.party), disk.number(), write.number())
+	}
+	c.frontier, c.saved = common(c.frontier, disk), common(c.saved, disk)
+}

@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	primary "github.com/pollux-ha/pollux/lockstep/core"
+	replica "github.com/pollux-ha/pollux/replica/core"
+)
+
+func mirrorMutants() []*Mutant {
+	return []*Mutant{
+		{
+			Name: "drops the memory before DropMemory is committed", check: checkTolerant,
+			dropsMemory: func(e *engine) bool { return e.mirror.wanted && e.core.Assignment().FaultTolerant() },
+		},
+		{
+			Name: "drops the memory while ProtectMemory is open", check: checkTolerant,
+			dropsMemory: func(e *engine) bool { return e.mirror.wanted && e.core.Mirrored() },
+		},
+		{
+			Name: "proposes ProtectMemory in the middle of the memory copy", check: checkTolerant,
+			events: func(e *engine, ev primary.Event) primary.Event {
+				if c, ok := ev.(primary.Captured); ok && e.mirror.memory == memoryCopy {
+					c.NoMemory = false
+					return c
+				}
+				return ev
+			},
+		},
+		{Name: "a reply without disk writes does not wait for the mirror", check: checkRead, freeReads: true},
+		{
+			Name: "output does not wait during a memory copy", check: checkOutput,
+			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
+				if c, ok := ev.(primary.Captured); ok && e.mirror.memory == memoryCopy {
+					return append(slices.Clone(a), primary.Release{UpTo: c.Epoch})
+				}
+				return a
+			},
+		},
+		{
+			Name: "restarts by the operator's mode instead of the committed one", check: checkTolerant,
+			decisions: activating(func(a *replica.Activate) { a.Restart = a.Restart || a.Assignment.Spec.Mode == pact.Mirror }),
+		},
+		{
+			Name: "a mirror resumes the guest instead of booting it", check: checkMemory,
+			decisions: activating(func(a *replica.Activate) { a.Restart = false }),
+		},
+		{
+			Name: "a restart lacks the disk writes of a run that was heard", check: checkWrites,
+			decisions: activating(func(a *replica.Activate) {
+				if a.Restart {
+					a.Run = 0
+				}
+			}),
+		},
+		{
+			Name: "never returns from mirror mode", Stuck: true,
+			events: func(_ *engine, ev primary.Event) primary.Event {
+				if m, ok := ev.(primary.MirrorWanted); ok && !m.On {
+					return nil
+				}
+				return ev
+			},
+		},
+	}
+}
+
+// activating changes how a replica takes the guest over.
+func activating(change func(*replica.Activate)) func(*side, replica.Event, []replica.Action) []replica.Action {
+	return func(_ *side, _ replica.Event, all []replica.Action) []replica.Action {
+		all = slices.Clone(all)
+		for i, a := range all {
+			if a, ok := a.(replica.Activate); ok {
+				change(&a)
+				all[i] = a
+			}
+		}
+		return all
+	}
+}
+
+// mirrorHasWritesOf reports that a mirror has acknowledged all disk writes up to an event.
+func (e *engine) mirrorHasWritesOf(f *event) bool {
+	return e.core.Mirrored() && !e.core.NeedsMemory() && !e.core.Blocked() && e.p.host.g.checks.held[e.core.Entitled()].contains(f.lastWrite())
+}
