@@ -219,8 +219,8 @@ func roles() []Mutant {
 		{
 			Name:    "the primary's side does not hear when the guest was given to this process",
 			File:    "dataplane/roles/replica.go",
-			There:   `Since: i.Decided}`,
-			Wrong:   `Since: map[bool]time.Duration{false: i.Decided}[mistaken]}`,
+			There:   `Frames: i.Resend, Since: i.Decided}`,
+			Wrong:   `Frames: i.Resend, Since: map[bool]time.Duration{false: i.Decided}[mistaken]}`,
 			Package: "./dataplane/roles", Run: "^TestNothingLeavesAfterAStandstillAtTheBeginning$",
 		},
 		{

@@ -61,6 +61,10 @@ func (w *world) hears(p *process, frame []byte) {
 	w.counts["frames"]++
 	good := f != nil && (seen == nil || f.has(seen))
 	late := !good && f != nil && seen.has(f)
+	if f == nil && w.restart.allowsLate(p, id) {
+		w.mu.Unlock()
+		return
+	}
 	if good {
 		w.seen, w.seenBy = f, p
 		clear(w.lost)
@@ -115,6 +119,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.trace("%v boots the guest", p)
 	w.mu.Lock()
 	w.counts["cold starts"]++
+	w.checkRestart(p, found)
 	last, before := w.life, w.unheard
 	now.id = w.last.Add(1)
 	now.durable = now
@@ -195,6 +200,9 @@ func (w *world) decided(c pact.Command, before, after pact.Assignment) {
 	defer w.mu.Unlock()
 	if c.Kind == pact.Start && after.Rewound == after.Term {
 		w.rewound = c.By
+	}
+	if after.Primary != before.Primary {
+		w.mayBoot[after.Primary] = c.Kind == pact.Start || before.Mirrored && c.Kind != pact.Switchover
 	}
 	switch {
 	case c.Kind == pact.Create: // another guest, and nothing is known of it

@@ -21,6 +21,10 @@ func (m *machine) hurt(n int) {
 
 // lose damages a page of a replica's image.
 func (m *machine) lose(n int) {
+	a, _ := m.p.roles.Applied()
+	if first, _, err := m.ram.Populated(n%usedPages, 1); a.Mirrored && err == nil && first > n%usedPages {
+		return // a mirror has freed it
+	}
 	m.spoil(n % usedPages)
 	m.p.w.trace("%v loses page %d of its image", m.p, n%usedPages)
 	m.p.roles.Side().LosePage(uint32(n % usedPages))

@@ -153,6 +153,9 @@ func (h *host) follow() {
 // tell gives the processes the assignment.
 func (h *host) tell() {
 	if a, ok := h.state.Guest(guestName); ok {
+		if a.Restarts() && h.w.seed%2 == 0 {
+			a.Spec.StartAfter = []string{"another"} // see MayBoot in look
+		}
 		for _, p := range h.living() {
 			p.inbox <- link.Message{Assignment: &a}
 		}
@@ -247,6 +250,9 @@ func (h *host) look(d *dice) {
 		}
 		if e := p.roles.Engine(); e != nil && a.Desired == pact.DesiredStopped && !p.dead() && !p.frozen() {
 			e.PowerOff("its power button was pressed")
+		}
+		if !p.frozen() && p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
+			p.roles.Side().Step(core.MayBoot{})
 		}
 		if twin := h.w.twin(a); !twin.Same(h.told[p.party]) {
 			h.told[p.party] = twin

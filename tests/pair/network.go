@@ -29,6 +29,7 @@ type conn struct {
 	n       *network
 	owner   *process
 	far     *conn
+	link    int
 	delay   *dice
 	changed chan struct{}
 
@@ -212,6 +213,18 @@ func (n *network) breakAll() {
 	}
 }
 
+// breakLink resets the connections over one link.
+func (n *network) breakLink(link int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.link == link {
+			c.reset = true
+			c.turn()
+		}
+	}
+}
+
 func (n *network) setCut(from, to string, on bool) {
 	n.mu.Lock()
 	if n.cut[[2]string{from, to}] = on; !on {
@@ -250,8 +263,8 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 	if q == nil || q.dead() {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
-	a := &conn{n: n, owner: p, delay: delay, changed: make(chan struct{})}
-	b := &conn{n: n, owner: q, delay: back, changed: make(chan struct{})}
+	a := &conn{n: n, owner: p, link: r.Link, delay: delay, changed: make(chan struct{})}
+	b := &conn{n: n, owner: q, link: r.Link, delay: back, changed: make(chan struct{})}
 	a.far, b.far = b, a
 	n.mu.Lock()
 	n.conns[a], n.conns[b] = true, true

@@ -21,6 +21,7 @@ var (
 	seed      = flag.Uint64("pair.seed", 0, "only this schedule, again and again until a rule breaks")
 	only      = flag.String("pair.only", "", "only these of its incidents, by their numbers; none: only the guest")
 	shorter   = flag.Bool("pair.shrink", true, "leave out incidents while the same rule breaks")
+	mirrored  = flag.Uint64("pair.mirror", 3, "one schedule in so many has mode changes")
 	trace     = flag.Bool("pair.trace", false, "tell each schedule's story")
 )
 
@@ -125,6 +126,9 @@ func (r *report) work(t *testing.T, s stage) {
 		incidents := plan(seed)
 		if s.lockstep {
 			incidents = withLockstepIncidents(seed, incidents)
+		}
+		if seed%*mirrored == 0 {
+			incidents = withModeChanges(seed, incidents)
 		}
 		switch *only {
 		case "":

@@ -115,6 +115,10 @@ var incidents = []struct {
 	{"slow fsyncs", 0, func(w *world, i incident) { w.slowFsyncs(w.hosts[i.host], i.after/4, 4*i.long) }}, // see withLockstepIncidents
 	{"replica shuts down", 0, func(w *world, i incident) { w.isolateReplica(2 * i.long).shutDown() }},     // the same
 	{"replica is isolated", 0, func(w *world, i incident) { w.isolateReplica(2 * i.long) }},               // the same
+	{"mode", 0, func(w *world, i incident) { w.changeMode(i) }},                                           // see withModeChanges
+	{"link fails in a copy", 0, func(w *world, i incident) { w.interruptCopy(i, func() { w.net.breakLink(w.usedLink()) }) }},
+	{"reset in a copy", 0, func(w *world, i incident) { w.interruptCopy(i, w.net.breakAll) }},
+	{"copy is cancelled", 0, func(w *world, i incident) { w.interruptCopy(i, func() { w.changeMode(i) }) }},
 	{"script", 0, func(w *world, i incident) { i.script(w) }},
 	{"slow disks", 5, func(w *world, i incident) {
 		w.later(0, func() { w.slow(w.hosts[i.host], i.long) })
@@ -359,7 +363,7 @@ func (w *world) respite() {
 	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(20 * time.Millisecond) {
 		a = w.assignment()
 		p := w.process(a.Primary)
-		if a.Mode == pact.Protected && p != nil && !p.dead() && !p.frozen() && p.m.runs() {
+		if inWantedMode(a) && p != nil && !p.dead() && !p.frozen() && p.m.runs() {
 			return
 		}
 	}
@@ -385,7 +389,7 @@ func (w *world) rest() {
 	}
 	a := w.assignment()
 	p, q := w.process(a.Primary), w.process(a.Replica)
-	if a.Mode != pact.Protected || p == nil || q == nil || p.dead() || q.dead() {
+	if !inWantedMode(a) || p == nil || q == nil || p.dead() || q.dead() {
 		w.violation("progress", "nothing happens, and the guest does not stay protected: %s in term %d", string(a.Mode), uint64(a.Term))
 		return
 	}
@@ -394,7 +398,12 @@ func (w *world) rest() {
 	p.m.lock.Unlock()
 	for _, o := range []*process{p, q} {
 		o.m.lock.Lock()
-		if why := o.m.differs(now, now.writing); why != "" {
+		want := *now
+		if a.Mirrored && o == q {
+			w.checkFreed(p, q)
+			clear(want.ram[:])
+		}
+		if why := o.m.differs(&want, now.writing); why != "" {
 			w.violation("twins", "at rest the guest is at step %d on %v, and on %v %s", now.serial, p, o, why)
 		}
 		o.m.lock.Unlock()
@@ -424,6 +433,10 @@ func (w *world) guest() {
 func (w *world) run(incidents []incident) {
 	for _, i := range incidents {
 		w.hurts = w.hurts || i.kind == "page"
+		w.twoLinks = w.twoLinks || i.kind == "link fails in a copy"
+		if i.kind == "mode" {
+			w.fillPages = usedPages / 8 // so that a memory copy has a middle
+		}
 	}
 	w.create()
 	for _, name := range w.names {

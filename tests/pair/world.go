@@ -39,23 +39,27 @@ type world struct {
 	mute   atomic.Bool   // Raft has no majority
 	leader raft
 
-	undo    sync.WaitGroup  // what ends with the schedule
-	resting atomic.Bool     // the guest does nothing
-	hurts   bool            // pages of memory are damaged in this schedule
-	quiet   bool            // nothing goes wrong by itself
-	mistake mistake         // that is made on purpose
-	mode    pact.OutputMode // the guest's
+	undo      sync.WaitGroup  // what ends with the schedule
+	resting   atomic.Bool     // the guest does nothing
+	hurts     bool            // pages of memory are damaged in this schedule
+	quiet     bool            // nothing goes wrong by itself
+	mistake   mistake         // that is made on purpose
+	fillPages int             // that are copied with one epoch
+	twoLinks  bool            // between the hosts
+	mode      pact.OutputMode // the guest's
 
 	mu      sync.Mutex
 	story   []line
 	failed  *violation // the first
 	counts  map[string]int
 	procs   map[pact.Party]*process
-	life                       // the guest's present one
-	unheard []life             // those before it, where it began by order and nothing was heard of it yet
-	former  map[uint64]*moment // of all lives that are over
-	highest pact.Term          // of any guest of the name
-	rewound pact.Party         // that was started from whatever its disks hold, by order
+	life                        // the guest's present one
+	unheard []life              // those before it, where it began by order and nothing was heard of it yet
+	former  map[uint64]*moment  // of all lives that are over
+	restart restart             // the newest failover to a mirror
+	mayBoot map[pact.Party]bool // got the guest by a start, or by the failover of a mirrored guest
+	highest pact.Term           // of any guest of the name
+	rewound pact.Party          // that was started from whatever its disks hold, by order
 }
 
 // mistake is one of the machine's, to show that the checks find it.
@@ -83,8 +87,8 @@ func (l line) String() string {
 
 func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 	w := &world{
-		seed: seed, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
-		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(), former: map[uint64]*moment{},
+		seed: seed, fillPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
+		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(), mayBoot: map[pact.Party]bool{}, former: map[uint64]*moment{},
 	}
 	w.leader.state = pact.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
@@ -214,7 +218,11 @@ func (w *world) twin(a pact.Assignment) link.Peer {
 			if a.Mode == pact.Protected && p.party != a.Replica || a.Mode == pact.Solo && !p.waits() {
 				continue
 			}
-			return link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Patches: true}
+			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Patches: true, Mirrors: true}
+			if w.twoLinks {
+				peer.Also = []string{peer.Address + "/spare"}
+			}
+			return peer
 		}
 	}
 	return link.Peer{}

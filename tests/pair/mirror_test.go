@@ -1,0 +1,104 @@
+package pair
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// changeTo returns when the guest has been in a mode for a while.
+func (w *world) changeTo(mode pact.OutputMode) {
+	w.setMode(mode)
+	w.respite()
+	w.sleep(silence)
+}
+
+// expect checks who runs the guest, by how much the term has risen since an assignment, and how often the guest has restarted.
+func (w *world) expect(since pact.Assignment, primary pact.Party, terms pact.Term, restarts int) {
+	w.mu.Lock()
+	got := w.counts["restarts"]
+	w.mu.Unlock()
+	if a := w.assignment(); a.Primary != primary || a.Term != since.Term+terms || got != restarts {
+		w.violation("mirror", "%v runs the guest in term %d after %d restarts; want %v, term %d and %d", a.Primary, a.Term, got, primary, since.Term+terms, restarts)
+	}
+}
+
+// Each change takes one term, so the guest is never solo. The switchover of a mirrored guest is live.
+func TestModeChangesKeepTheReplica(t *testing.T) {
+	inBothModes(t, func(w *world, _ *process) {
+		a := w.assignment()
+		for _, mode := range []pact.OutputMode{pact.Mirror, w.mode, pact.Mirror} {
+			w.changeTo(mode)
+		}
+		w.expect(a, a.Primary, 3, 0)
+		w.process(a.Primary).switchover()
+		w.sleep(time.Second)
+		w.expect(a, a.Replica, 6, 0)
+	})
+}
+
+func TestLinkFailureRestartsNothing(t *testing.T) {
+	inBothModes(t, func(w *world, _ *process) {
+		w.changeTo(pact.Mirror)
+		for ways := range 3 {
+			a := w.assignment()
+			w.cut(time.Second, ways)
+			w.sleep(time.Second)
+			w.respite()
+			w.expect(a, a.Primary, 2, 0)
+			w.sleep(silence)
+		}
+	})
+}
+
+// The mirror still has memory, and in lockstep a run with disk writes that are in no epoch. The isolated primary runs on.
+func TestRestartRightAfterDropMemory(t *testing.T) {
+	inBothModes(t, func(w *world, replica *process) {
+		w.untilRunIsAhead(replica)
+		a := w.assignment()
+		isolated := w.hosts[a.Primary.Host]
+		isolated.behind.Store(true)
+		w.cut(2*time.Second, 0)
+		w.commit(pact.Command{Kind: pact.DropMemory, Guest: guestName, Term: a.Term, By: a.Primary}, nil)
+		w.sleep(time.Second)
+		w.expect(a, a.Replica, 2, 1)
+		isolated.behind.Store(false)
+	})
+}
+
+func TestMirrorForgetsDamagedPages(t *testing.T) {
+	inBothModes(t, func(w *world, replica *process) {
+		w.changeTo(pact.Mirror)
+		a := w.assignment()
+		replica.roles.Side().LosePage(1)
+		w.sleep(silence)
+		seen := w.heard()
+		w.until("the guest is heard", func() bool { return w.heard() != seen })
+		w.expect(a, a.Primary, 0, 0)
+	})
+}
+
+// The stream moves to the second link at each moment of a memory copy. The guest is idle, so no later write hides a page that was not resent.
+func TestStreamMovesDuringMemoryCopy(t *testing.T) {
+	t.Setenv("TMPDIR", "/dev/shm")
+	s := newStage(t)
+	s.quiet = true
+	interrupted := 0
+	for n := range 12 {
+		var a pact.Assignment
+		w := s.run(t, uint64(n), []incident{
+			{kind: "mode", n: 1},
+			{kind: "script", after: time.Second / 2, script: func(w *world) { a = w.assignment(); w.resting.Store(true) }},
+			{kind: "link fails in a copy", after: silence, long: time.Duration(n) * time.Millisecond},
+			{kind: "script", after: time.Second, script: func(w *world) { w.expect(a, a.Primary, 1, 0) }},
+		}, false)
+		if w.failed != nil {
+			t.Fatalf("run %d: %s: %s\n%s", n, w.failed.rule, w.failed.what, w.tell(60))
+		}
+		interrupted += w.counts["memory copies interrupted"]
+	}
+	if interrupted == 0 {
+		t.Error("no link has failed during a copy")
+	}
+}
