@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,7 @@ type stroke struct {
 	guest   *console.Guest // as it was then
 	variant string         // how exactly
 	planned bool           // an order, not a fault
+	alone   bool           // nothing else happens at the same time
 	undo    func() error   // nil: nothing is left to be undone
 }
 
@@ -32,7 +34,7 @@ type stroke struct {
 func (r *run) strokes(incidents []Incident, g *console.Guest) []*stroke {
 	var all []*stroke
 	for _, i := range incidents {
-		s := &stroke{Incident: i, guest: g, planned: i.Kind == Switchover || i.Kind == Reset || i.Kind == DaemonEnd}
+		s := &stroke{Incident: i, guest: g, planned: i.Kind == Switchover || i.Kind == Reset || i.Kind == DaemonEnd, alone: len(incidents) == 1}
 		switch i.Target {
 		case Primary:
 			s.node = r.stage.Node(g.Primary)
@@ -135,7 +137,11 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 			q.State = []string{link.PageClean, link.PageDirty}[random.IntN(2)]
 			s.variant = q.State
 		}
-		return r.inject(ctx, s, q)
+		err := r.inject(ctx, s, q)
+		if err != nil && s.Target == Replica && strings.Contains(err.Error(), "holds no memory") {
+			s.variant, err = "refused for a mirror", nil
+		}
+		return err
 	case Disk:
 		s.variant = []string{link.DiskUnreadable, link.DiskUnwritable, link.DiskFull}[random.IntN(3)]
 		err := r.inject(ctx, s, console.FaultRequest{Fault: "disk", Disk: &link.DiskFault{Kind: s.variant, Seconds: diskFault.Seconds()}})
@@ -148,6 +154,8 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		ctx, cancel := context.WithTimeout(ctx, r.options.times(10*time.Second))
 		defer cancel()
 		return r.stage.Node(s.guest.Primary).Switchover(ctx, s.guest.Name, console.SwitchoverRequest{Operator: "campaign", Wait: console.Wait{WaitSeconds: -1}})
+	case Mode:
+		return r.changeMode(ctx, s)
 	case Reset:
 		return r.reset(ctx, s.guest)
 	}

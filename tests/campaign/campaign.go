@@ -29,7 +29,7 @@ type Options struct {
 	Length time.Duration
 	// Most ends it after so many incidents; 0: only Length does.
 	Most int
-	// Kinds are those wanted; empty: all that have been tried.
+	// Kinds are those wanted; empty: all, but Mode only for a mirrored guest.
 	Kinds []Kind
 	// Mode is the guest's.
 	Mode pact.OutputMode
@@ -183,7 +183,7 @@ func (r *run) play(ctx context.Context) error {
 func (r *run) possible() ([]Kind, error) {
 	wanted := r.options.Kinds
 	if len(wanted) == 0 {
-		wanted = Kinds()
+		wanted = slices.DeleteFunc(Kinds(), func(k Kind) bool { return k == Mode && r.options.Mode != pact.Mirror })
 	}
 	var kinds []Kind
 	badLine := r.stage.Node("w").Impair(testbed.Cluster, testbed.Inbound, testbed.Impairment{Delay: time.Microsecond})
@@ -314,6 +314,11 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 			return fmt.Errorf("before anything happened: %w", err)
 		}
 	}
+	if o.has(Mode) && r.random.IntN(2) == 0 { // so that faults hit both directions
+		if err := r.setMode(ctx, r.otherMode(r.options.Mode)); err != nil {
+			return fmt.Errorf("before anything happened: %w", err)
+		}
+	}
 	begin, err := r.whole(ctx)
 	if err != nil {
 		return fmt.Errorf("before anything happened: %w", err)
@@ -327,7 +332,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 		return err
 	}
 	defer w.stop()
-	countLockstep, err := r.inLockstep(ctx)
+	countLockstep, err := r.inLockstep(ctx, begin.guest.Spec.Mode)
 	if err != nil {
 		return fmt.Errorf("before anything happened: %w", err)
 	}
@@ -348,6 +353,8 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 	countLockstep()
 	strokes := r.strokes(o.Incidents, g)
 	from := w.recorder.Now()
+	stopWatching := r.reconnectAtRestarts(ctx, begin.guest)
+	defer stopWatching()
 	err = r.patiently(fmt.Sprintf("until it has happened: %v", o.Incidents), func() error { return r.strike(ctx, strokes) })
 	o.tell(strokes)
 	if err != nil {
@@ -362,11 +369,20 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 	if err := r.repair(strokes); err != nil {
 		return fmt.Errorf("repair: %w", err)
 	}
+	if o.has(Mode) {
+		if err := r.setMode(ctx, r.options.Mode); err != nil {
+			return fmt.Errorf("after the repair: %w", err)
+		}
+	}
 	end, err := r.whole(ctx)
 	if err != nil {
 		return fmt.Errorf("after the repair: %w", err)
 	}
 	o.end(end.guest, time.Since(repaired))
+	stopWatching()
+	if o.Restarted = end.guest.Assignment.Restarted != begin.guest.Assignment.Restarted; o.Restarted {
+		r.dropConnections()
+	}
 	if err := r.served(ctx, w); err != nil {
 		return fmt.Errorf("after the repair: %w", err)
 	}
@@ -400,7 +416,7 @@ func (r *run) strike(ctx context.Context, strokes []*stroke) error {
 			err := r.do(ctx, s, random)
 			switch {
 			case err == nil:
-			case s.Kind == Switchover && len(strokes) > 1:
+			case (s.Kind == Switchover || s.Kind == Mode) && !s.alone:
 				s.variant = "refused, or not heard" // the other incident may have come first
 			default:
 				errs[i] = fmt.Errorf("%v: %w", s.Incident, err)
@@ -449,11 +465,14 @@ func (r *run) judge(ctx context.Context, o *Outcome, w *window, begin, end *quie
 	// A host that has lost the guests' network gives them away, and one whose disk or memory has failed often, too.
 	planned := o.has(Switchover) || o.has(DaemonEnd) || o.has(Isolate) || o.has(Disk) || o.has(Memory)
 	split := end.voices.changes-begin.voices.changes > mostChanges(int(end.guest.Term-begin.guest.Term), planned)
-	if o.has(Reset) {
+	if o.has(Reset) || o.Restarted {
 		j.resets = 0 // each connection ends with the guest that knew it
 	}
 	if found := r.report.count(j, gone, split); len(found) > 0 {
 		return errors.New(strings.Join(found, "\n"))
+	}
+	if err := o.checkMirror(r.options.Mode); err != nil {
+		return err
 	}
 	if len(o.Incidents) == 1 && o.has(Cable) && end.guest.Term != begin.guest.Term {
 		return fmt.Errorf("the guest was not protected all the time, though one of its links was good: its term rose from %d to %d", begin.guest.Term, end.guest.Term)

@@ -28,6 +28,7 @@ const (
 	Disk       Kind = "disk"        // the guest's disk fails there
 	Switchover Kind = "switchover"  // an operator exchanges the roles
 	Reset      Kind = "reset"       // an operator resets the guest
+	Mode       Kind = "mode"        // an operator changes between mirror mode and fault tolerance
 )
 
 // Target is whom it hits, by the role at that moment.
@@ -74,6 +75,7 @@ var effects = map[Kind]effect{
 	Memory:     {copy: true},
 	Disk:       {copy: true},
 	Switchover: {},
+	Mode:       {},
 	// It ends every connection: with it nobody could tell whether something else has ended one.
 	Reset: {solo: true},
 }
@@ -83,7 +85,7 @@ func Incidents() []Incident {
 	var all []Incident
 	for _, k := range Kinds() {
 		switch e := effects[k]; {
-		case k == Switchover || k == Reset:
+		case k == Switchover || k == Reset || k == Mode:
 			all = append(all, Incident{k, Guest})
 		case e.word && k != DaemonEnd: // a witness has no guest to give away: its end is that of any daemon
 			all = append(all, Incident{k, Primary}, Incident{k, Replica}, Incident{k, Witness})
@@ -94,9 +96,9 @@ func Incidents() []Incident {
 	return all
 }
 
-// Kinds are all kinds, in a fixed order.
+// Kinds are all kinds, in a fixed order. Mode is the first, so that the other incident of a pair hits the change.
 func Kinds() []Kind {
-	return []Kind{Process, Daemon, DaemonHang, DaemonEnd, Power, Hang, Isolate, Cable, Link, Deaf, Mute, Loss, Slow, Narrow, Memory, Disk, Switchover, Reset}
+	return []Kind{Mode, Process, Daemon, DaemonHang, DaemonEnd, Power, Hang, Isolate, Cable, Link, Deaf, Mute, Loss, Slow, Narrow, Memory, Disk, Switchover, Reset}
 }
 
 // State is what the cluster lacks. The zero State is a whole cluster with a protected guest. Roles are those from before the

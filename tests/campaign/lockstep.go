@@ -33,8 +33,8 @@ func (r *run) differ(ctx context.Context) {
 }
 
 // inLockstep waits for that, if the guest's mode insists on it and no incident has damaged the replica's memory. It returns what counts the answers from then on into the report.
-func (r *run) inLockstep(ctx context.Context) (count func(), err error) {
-	if r.options.Mode == pact.AlwaysLockstep {
+func (r *run) inLockstep(ctx context.Context, mode pact.OutputMode) (count func(), err error) {
+	if mode == pact.AlwaysLockstep {
 		// Lockstep's backoff doubles with each failure of the replica, so it can be as long as all earlier ones together.
 		ctx, cancel := context.WithTimeout(ctx, r.options.patience()+time.Since(r.began))
 		defer cancel()

@@ -23,6 +23,7 @@ type Report struct {
 
 	Takeovers   Gaps `json:"takeovers"`
 	Switchovers Gaps `json:"switchovers"`
+	Restarts    Gaps `json:"restarts"`
 
 	Lockstep *Lockstep `json:"lockstep,omitempty"`
 
@@ -81,6 +82,8 @@ type Outcome struct {
 	PrimaryAfter  string `json:"primary_after"`
 	TermBefore    uint64 `json:"term_before"`
 	TermAfter     uint64 `json:"term_after"`
+	// Restarted says that the guest has failed over to a mirror.
+	Restarted bool `json:"restarted,omitempty"`
 	// GapMs is the longest time between two replies on one connection, until the cluster was whole again.
 	GapMs float64 `json:"client_gap_ms"`
 	// WholeAgainMs is from the repair until the guest was protected and all machines voted.
@@ -129,6 +132,9 @@ func (o *Outcome) line() string {
 	if o.PrimaryAfter != o.PrimaryBefore {
 		goes = fmt.Sprintf("from %s to %s", o.PrimaryBefore, o.PrimaryAfter)
 	}
+	if o.Restarted {
+		goes += ", restarted"
+	}
 	return fmt.Sprintf("%d: %s: %s, longest gap %.0f ms, whole again after %.1f s", o.Number, o.name(), goes, o.GapMs, o.WholeAgainMs/1000)
 }
 
@@ -154,7 +160,9 @@ func (r *Report) add(o *Outcome) {
 	if len(o.Incidents) > 1 {
 		r.AtOnce++
 	}
-	if o.Error == "" && o.PrimaryAfter != o.PrimaryBefore {
+	if o.Error == "" && o.Restarted {
+		r.Restarts.add(o.GapMs)
+	} else if o.Error == "" && o.PrimaryAfter != o.PrimaryBefore {
 		if o.has(Switchover) || o.has(DaemonEnd) {
 			if len(o.Incidents) == 1 {
 				r.Switchovers.add(o.GapMs)
@@ -229,7 +237,7 @@ func (r *Report) WriteText(w io.Writer) {
 	for _, g := range []struct {
 		name string
 		Gaps
-	}{{"takeovers", r.Takeovers}, {"switchovers", r.Switchovers}} {
+	}{{"takeovers", r.Takeovers}, {"switchovers", r.Switchovers}, {"restarts", r.Restarts}} {
 		if g.Count > 0 {
 			fmt.Fprintf(w, "%d %s: longest gap of a client %.0f ms (p50), %.0f ms (p90), %.0f ms (max)\n", g.Count, g.name, g.P50, g.P90, g.Max)
 		}

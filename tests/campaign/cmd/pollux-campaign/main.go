@@ -46,7 +46,7 @@ func main() {
 	flag.StringVar(&a.kinds, "kinds", "", "only these kinds, separated by commas: "+campaign.KindNames())
 	flag.DurationVar(&a.Silence, "silence", 0, "how long a host may be silent before its twin asks (0: longer than a busy machine stands still)")
 	flag.DurationVar(&a.Patience, "patience", 0, "how long a state that must come may take (0: far more than it ever does)")
-	flag.StringVar((*string)(&a.Mode), "mode", string(pact.Checkpoints), "the guest's: checkpoints, lockstep or always-lockstep")
+	flag.StringVar((*string)(&a.Mode), "mode", string(pact.Checkpoints), "the guest's: checkpoints, lockstep, always-lockstep or mirror")
 	flag.BoolVar(&a.Emulated, "emulated", false, "this machine is emulated: everything takes several times as long")
 	flag.BoolVar(&a.Verbose, "v", false, "the daemons log everything")
 	flag.StringVar(&a.output, "o", "text", "text or json")
