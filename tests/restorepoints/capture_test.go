@@ -23,7 +23,7 @@ var (
 	snapshot         = &operation{name: "snapshot", do: func(c *call) error {
 		return c.snapshot(console.SnapshotRequest{Snapshot: fmt.Sprint("disks-", c.number), Host: pick(c.random, "", c.before.Primary, c.before.Replica)})
 	}}
-	memorySnapshot = &operation{name: "snapshot with memory", do: func(c *call) error {
+	memorySnapshot = &operation{name: "snapshot with memory", needs: notMirrored, do: func(c *call) error {
 		return c.snapshot(console.SnapshotRequest{Snapshot: fmt.Sprint("memory-", c.number), Memory: true})
 	}}
 	deleteSnapshot = &operation{name: "delete snapshot", needs: func(r *run) bool { return slices.ContainsFunc(r.points, isSnapshot) }, do: (*call).deleteSnapshot}

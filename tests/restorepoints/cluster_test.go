@@ -149,6 +149,13 @@ func process(g *console.Guest, host string) *link.Status {
 	return &link.Status{}
 }
 
+func replicatedState(g *console.Guest) string {
+	if g.Spec.Mode == pact.Mirror {
+		return link.ModeMirrored
+	}
+	return "protected"
+}
+
 // settle waits until no job is left and the guest runs, with a replica if it has two hosts.
 func (r *run) settle() {
 	r.eventually(func(ctx context.Context) error {
@@ -160,7 +167,7 @@ func (r *run) settle() {
 			return fmt.Errorf("a job does not end: %+v", g.DiskJobs)
 		case g.Desired != pact.DesiredRunning:
 			return errors.Join(errors.New("the guest does not start"), errorOf(r.api(witness).Start(ctx, guest, console.StartRequest{})))
-		case len(g.Spec.Hosts) == 1 && g.State == "solo", g.State == "protected" && slices.Contains(g.Spec.Hosts, g.Replica):
+		case len(g.Spec.Hosts) == 1 && g.State == "solo", g.State == replicatedState(g) && slices.Contains(g.Spec.Hosts, g.Replica):
 			r.before = g
 			return nil
 		}

@@ -26,7 +26,8 @@ type operation struct {
 
 func (r *run) possible(o *operation) bool { return o.needs == nil || o.needs(r) }
 
-func hasReplica(r *run) bool { return r.before.Replica != "" }
+func hasReplica(r *run) bool  { return r.before.Replica != "" }
+func notMirrored(r *run) bool { return !r.before.Assignment.Mirrored }
 func hasExtraDisk(r *run) bool {
 	return len(r.before.Spec.Disks)+len(r.before.Assignment.Waiting.AddDisks) > fixedDisks
 }
@@ -57,6 +58,7 @@ var (
 	checkpoints    = setMode("checkpoints")
 	lockstep       = setMode("lockstep")
 	alwaysLockstep = setMode(pact.AlwaysLockstep)
+	mirror         = setMode(pact.Mirror)
 
 	grow = &operation{name: "grow disk", group: hardware, do: func(c *call) error {
 		sizes, disk := make([]uint64, fixedDisks), c.random.IntN(fixedDisks)

@@ -15,7 +15,7 @@ var operations = slices.Concat(
 	[]*operation{
 		clone, restoreByID, restoreByTime, revert, revertMemory, undo, deleteSnapshot, deleteSnapshot, deleteSnapshot,
 		stop, start, suspend, moveReplica, moveReplica, moveReplica, switchover, switchover, addDisk, removeDisk, removeDisk,
-		checkpoints, lockstep, alwaysLockstep, solo,
+		checkpoints, lockstep, alwaysLockstep, mirror, solo,
 	})
 
 func (r *run) play(steps int) {
@@ -57,7 +57,7 @@ func (r *run) draw() (s step) {
 // enabledBy names the operation that makes another one possible.
 var enabledBy = map[*operation]*operation{
 	restoreByID: snapshot, restoreByTime: snapshot, revert: snapshot, deleteSnapshot: snapshot, revertMemory: memorySnapshot,
-	undo: restoreByID, switchover: moveReplica, addDisk: removeDisk, removeDisk: addDisk,
+	undo: restoreByID, switchover: moveReplica, addDisk: removeDisk, removeDisk: addDisk, memorySnapshot: checkpoints,
 }
 
 // insist repeats an operation until it succeeds. On a busy machine a spurious failover can get in the way.
@@ -98,6 +98,9 @@ func (r *run) opening() {
 		return nil
 	})
 	r.insist(backupReplica, addDisk)
+	r.insist(mirror, snapshot)
+	r.take(step{operations: []*operation{backupReplica, snapshot}, fault: killHost, victim: r.before.Primary, outage: silence})
+	r.insist(backupReplica, switchover)
 	r.take(step{first: stop, operations: []*operation{backupPrimary, checkpoints}})
 	r.take(step{operations: []*operation{backupPrimary, snapshot}, fault: killHost, victim: r.before.Primary, outage: silence})
 }

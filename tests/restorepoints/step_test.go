@@ -68,6 +68,8 @@ func replication(g *console.Guest) string {
 	switch p := process(g, g.Primary); {
 	case g.Replica == "":
 		return "solo"
+	case g.Assignment.Mirrored:
+		return "mirror"
 	case demo.InLockstep(p) && p.Lockstep.Agreed > 0:
 		return "lockstep"
 	}
