@@ -84,21 +84,26 @@ func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
 	s.quiet = true
-	interrupted := 0
+	moved := 0
 	for n := range 12 {
 		var a pact.Assignment
+		first, delay := incident{kind: "mode", n: 1}, time.Duration(n)*time.Millisecond
+		if n%2 == 0 { // without that incident one epoch takes all pages, so the one that is lost is the last
+			first, delay = incident{kind: "script", script: (*world).toggleMode}, 0
+		}
 		w := s.run(t, uint64(n), []incident{
-			{kind: "mode", n: 1},
+			first,
 			{kind: "script", after: time.Second / 2, script: func(w *world) { a = w.assignment(); w.resting.Store(true) }},
-			{kind: "link fails in a copy", after: silence, long: time.Duration(n) * time.Millisecond},
-			{kind: "script", after: time.Second, script: func(w *world) { w.expect(a, a.Primary, 1, 0) }},
+			{kind: "link fails in a copy", after: silence, long: delay},
 		}, false)
 		if w.failed != nil {
 			t.Fatalf("run %d: %s: %s\n%s", n, w.failed.rule, w.failed.what, w.tell(60))
 		}
-		interrupted += w.counts["memory copies interrupted"]
+		if w.assignment().Term == a.Term+1 { // a move can also fail on late messages, and go through solo
+			moved += w.counts["memory copies interrupted"]
+		}
 	}
-	if interrupted == 0 {
-		t.Error("no link has failed during a copy")
+	if moved < 3 {
+		t.Errorf("only %d streams have moved during a copy", moved)
 	}
 }
