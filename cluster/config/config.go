@@ -130,6 +130,8 @@ type DataPlane struct {
 	HugePages bool `toml:"huge_pages"`
 	// DeltaCacheMiB limits the delta cache of each guest that runs here; 0: by the guest's size.
 	DeltaCacheMiB int `toml:"delta_cache_mib,omitempty"`
+	// JournalBytes is the size of each guest's disk journal; 0: the default.
+	JournalBytes int64 `toml:"journal_bytes,omitempty"`
 }
 
 // Timeouts are all optional. None of them decides anything: each only makes somebody ask.
@@ -317,6 +319,8 @@ func (c Config) Validate() error {
 		"dataplane.first_user = %d: specify the first of 65536 unused user IDs, between 1000 and %d", c.DataPlane.FirstUser, uint32(1<<32-1<<17))
 	cache := c.DataPlane.DeltaCacheMiB
 	need(cache == 0 || cache >= 32 && cache <= 65536, "dataplane.delta_cache_mib = %d: use 32 to 65536, or 0 for a size that follows the guest's", cache)
+	journal := c.DataPlane.JournalBytes
+	need(journal == 0 || journal >= 128<<20 && journal <= 1<<30, "dataplane.journal_bytes = %d: use 134217728 to 1073741824 (128 MiB to 1 GiB), or 0 for 256 MiB", journal)
 	need((c.Firmware.Code == "") == (c.Firmware.Vars == ""), "firmware: code and vars must be set together")
 	for _, path := range []string{c.Firmware.Code, c.Firmware.Vars, c.Firmware.SWTPM} {
 		need(path == "" || filepath.IsAbs(path), "firmware: %q is not an absolute path", path)
