@@ -36,6 +36,8 @@ const SilenceVariable = "POLLUX_DEMO_SILENCE"
 
 // cluster is two hosts and a witness in a lab.
 type cluster struct {
+	journalBytes int64
+
 	lab      *testbed.Lab
 	hosts    [2]*node
 	witness  *node
@@ -90,6 +92,7 @@ func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (
 	if silence > 0 {
 		c.bearSilence(silence)
 	}
+	c.journalBytes = o.JournalBytes
 	if o.Standby > 0 {
 		c.timeouts["standby"] = o.Standby.String()
 	}
@@ -152,8 +155,11 @@ func (c *cluster) addNode(name, role string, number byte, networks ...testbed.Ne
 	if len(c.timeouts) > 0 {
 		file["timeouts"] = c.timeouts
 	}
-	if os.Getenv(StrictVariable) != "" {
-		file["dataplane"] = map[string]any{"strict": true}
+	if strict := os.Getenv(StrictVariable) != ""; strict || c.journalBytes != 0 {
+		file["dataplane"] = struct {
+			Strict       bool  `toml:"strict"`
+			JournalBytes int64 `toml:"journal_bytes,omitempty"`
+		}{strict, c.journalBytes}
 	}
 	if role == "host" {
 		links := []string{testbed.Replication.Address(number).String()}

@@ -74,6 +74,8 @@ type Options struct {
 	Silence time.Duration
 	// Standby is timeouts.standby of all machines, by which they also ask each other more often; 0: its default.
 	Standby time.Duration
+	// JournalBytes is dataplane.journal_bytes; 0: its default.
+	JournalBytes int64
 	// Patience is how long a state that must come may take before it is given up; 0: what is plenty on a real machine.
 	Patience time.Duration
 	// NoGuest makes a Stage of the machines alone, which needs no KVM.
