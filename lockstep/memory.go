@@ -53,8 +53,9 @@ func (m *memorySync) replica() pact.Party {
 
 // decide tells the core whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
-	var wish core.MirrorWanted
-	if peer := m.e.twin.calls.Peer(); peer.Mirrors && peer.Party == m.replica() {
+	peer := m.e.twin.calls.Peer()
+	wish := core.MirrorWanted{Deferred: peer.Silent || peer.Party != m.replica()}
+	if peer.Mirrors && peer.Party == m.replica() {
 		m.capable = peer.Party
 	}
 	if r := m.replica(); r.IsZero() || r == m.capable {

@@ -16,6 +16,8 @@ const (
 	// headStart is the time that a mirror leaves its primary for a Raft commit, beyond the silence limit after which the primary has noticed
 	// that the stream is lost.
 	headStart = 200 * time.Millisecond
+	// reconnectTime limits what is added after an outage of the cluster's network. The primary's backoff has grown with the outage.
+	reconnectTime = 10 * time.Second
 	// reclaimPages are freed at once, in about a millisecond.
 	reclaimPages = 2048
 )

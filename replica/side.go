@@ -270,7 +270,7 @@ func (s *Side) do(a core.Action) {
 			grace = s.cfg.FirstContact
 		}
 		if a.HeadStart {
-			grace = headStart
+			grace = headStart + min(max(0, s.cfg.Clock()-s.Heard()-limit), reconnectTime)
 		}
 		if s.core.State() == core.Syncing {
 			// Nobody's output waits and nothing could be taken over yet: giving up a busy primary would

@@ -72,6 +72,8 @@ type Peer struct {
 	Patches bool `json:"patches,omitempty"`
 	// Mirrors says that it supports mirror mode.
 	Mirrors bool `json:"mirrors,omitempty"`
+	// Silent says that its daemon does not respond.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // Same reports that two are the same process, to be reached in the same ways.
@@ -81,7 +83,7 @@ func (p Peer) Same(o Peer) bool {
 
 // Equal reports that two are the same, and that the same is said of them.
 func (p Peer) Equal(o Peer) bool {
-	return p.Same(o) && p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Mirrors == o.Mirrors
+	return p.Same(o) && p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Mirrors == o.Mirrors && p.Silent == o.Silent
 }
 
 // Addresses are all of them, in the operator's order.

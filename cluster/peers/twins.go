@@ -48,6 +48,7 @@ func (t *Twins) Twin(a pact.Assignment, barred func(host string) bool) link.Peer
 	defer t.mu.Unlock()
 	p := twin(a, t.hosts, func(host string) bool { return t.silent[host] || t.reports.Unable(a, host) != "" }, barred)
 	if p.Address != "" {
+		p.Silent = t.silent[p.Party.Host]
 		p.Shared = sharesLinks(t.reports.client.node.GuestsOf(t.reports.Name), a.Guest, t.reports.Name)
 	}
 	return p

@@ -202,7 +202,7 @@ func (c *Core) absorb(ev Event) {
 	case Shed:
 		c.shedReplica(ev.Why)
 	case MirrorWanted:
-		c.mirror.wanted, c.mirror.why = ev.On, ev.Why
+		c.mirror.wanted, c.mirror.why, c.mirror.deferred = ev.On, ev.Why, ev.Deferred
 	case SwitchoverOrdered:
 		c.orderSwitchover()
 	case SwitchoverExpired:

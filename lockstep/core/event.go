@@ -85,10 +85,12 @@ type (
 	// Shed says that the guest is to go on without its replica, which lives and can't keep up.
 	Shed struct{ Why string }
 
-	// MirrorWanted says whether the replica should hold only the disks.
+	// MirrorWanted says whether the replica should hold only the disks. Deferred: the replica's daemon does not respond, so the replica
+	// would not learn a new term, and stop acknowledging. The mode then stays as it is.
 	MirrorWanted struct {
-		On  bool
-		Why string
+		Deferred bool
+		On       bool
+		Why      string
 	}
 
 	// SwitchoverOrdered is the operator's wish; SwitchoverExpired gives it up.

@@ -6,6 +6,7 @@ import "github.com/pollux-ha/pollux/cluster/pact"
 type mirroring struct {
 	wanted     bool
 	why        string
+	deferred   bool
 	switchover bool       // one was ordered, and waits for the memory
 	sealed     bool       // the epoch Core.sealed has no memory
 	lastBare   pact.Epoch // the newest epoch without complete memory; it may be the running one
@@ -27,7 +28,8 @@ func (c *Core) replicatesMemory() bool {
 }
 
 func (c *Core) deriveMemory() {
-	if c.a.Mode != pact.Protected || c.asked.goSolo || c.stopping() {
+	stuck := c.mirror.deferred && c.asked.memory == "" && c.replicatesMemory()
+	if c.a.Mode != pact.Protected || c.asked.goSolo || c.stopping() || stuck {
 		c.mirror.switchover = false
 	}
 	if !c.NeedsMemory() {
@@ -41,7 +43,7 @@ func (c *Core) stopping() bool { return c.power != "" || c.killed != "" || c.fau
 func (c *Core) modeChange() (pact.Command, bool) {
 	steady := c.a.Mode == pact.Protected && c.stream.state == streamUp && c.marked() && !c.doubtful() && !c.switching && c.final == 0 && !c.stopping()
 	switch {
-	case c.asked.memory != "" || !steady:
+	case c.asked.memory != "" || !steady || c.mirror.deferred:
 	case !c.a.Mirrored && c.mirror.wanted:
 		c.asked.memory = pact.DropMemory
 	case c.a.Mirrored && c.NeedsMemory() && c.acked > c.mirror.lastBare:

@@ -180,7 +180,7 @@ func parseEvent(f []string) (Event, error) {
 	case "captured":
 		return Captured{Epoch: pact.Epoch(w.num("epoch")), Complete: w.has("complete"), Final: w.has("final"), NoMemory: w.has("no-memory")}, nil
 	case "mirror":
-		return MirrorWanted{On: w.has("on")}, nil
+		return MirrorWanted{On: w.has("on"), Deferred: w.has("deferred")}, nil
 	case "acked":
 		return Acked{Stream: w.num("stream"), Epoch: pact.Epoch(w.num("epoch"))}, nil
 	case "agreed":

@@ -61,8 +61,9 @@ type Core struct {
 	ask    *pact.Command // Promote or Confirm without an outcome
 	asks   int           // numbers the IDs
 
-	suspicion string // why a mirror will ask for the guest when the primary's head start is over
-	mayBoot   bool   // the start order allows a restart
+	suspicion   string        // why a mirror will ask for the guest when the primary's head start is over
+	quorumProbe *pact.Command // whose answer begins that head start; nil: none is open
+	mayBoot     bool          // the start order allows a restart
 
 	runs    RunID // the newest
 	running RunID // that has not been told to halt; 0: none

@@ -1,21 +1,40 @@
 package core
 
+import "github.com/pollux-ha/pollux/cluster/pact"
+
 // suspect handles the loss of the primary's stream.
 //
 // If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
-// reboot. So a mirror closes the stream, which the primary notices, and gives it time to go solo. Safety does not depend on that wait.
+// reboot. So a mirror closes the stream, which the primary notices, and gives it time to go solo. That time begins when Raft has answered a
+// probe: without a quorum the primary can't use it. Safety does not depend on the wait.
 func (c *Core) suspect(why string) []Action {
 	if !c.a.Mirrored || c.a.IsGone(c.a.Primary) {
 		return c.promote(why)
 	}
 	c.first, c.suspicion = true, why
-	return append(c.dropStream(why), Arm{HeadStart: true})
+	c.quorumProbe = &pact.Command{Kind: pact.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "has lost its stream"}
+	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, AskLater{})
+}
+
+// beginHeadStart takes the answer to that probe. The verdict, which is a refusal, does not matter.
+func (c *Core) beginHeadStart(e Answered) []Action {
+	if c.quorumProbe == nil || e.ID != c.quorumProbe.ID || e.Unknown {
+		return nil
+	}
+	c.quorumProbe = nil
+	return []Action{Arm{HeadStart: true}}
+}
+
+func (c *Core) clearSuspicion() {
+	if c.suspicion != "" {
+		c.first, c.suspicion, c.quorumProbe = false, "", nil
+	}
 }
 
 // endHeadStart asks for the guest after the primary has had its time, or is known to be gone.
 func (c *Core) endHeadStart() []Action {
 	why := c.suspicion
-	c.first, c.suspicion = false, ""
+	c.clearSuspicion()
 	return c.promote(why)
 }
 

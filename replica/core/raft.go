@@ -25,9 +25,7 @@ func (c *Core) applied(a pact.Assignment) []Action {
 	}
 	if raised {
 		c.img.final = false
-		if c.suspicion != "" {
-			c.first, c.suspicion = false, ""
-		}
+		c.clearSuspicion()
 		if c.ask != nil && c.ask.Term < a.Term {
 			c.ask = nil // settled, one way or the other
 		}
@@ -194,6 +192,7 @@ func (c *Core) answered(e Answered) []Action {
 			return out
 		}
 	}
+	out = append(out, c.beginHeadStart(e)...)
 	if c.probe != "" && e.ID == c.probe && !e.Unknown {
 		c.frozen, c.probe = false, ""
 	}
@@ -230,6 +229,9 @@ func (c *Core) again() []Action {
 	var out []Action
 	if c.ask != nil && c.heard <= c.a.Term {
 		out = append(out, Propose{*c.ask})
+	}
+	if c.quorumProbe != nil {
+		out = append(out, Propose{*c.quorumProbe})
 	}
 	if c.state == Replica && !c.in.welcomed && !c.first {
 		return append(out, c.promote("there is no stream")...)

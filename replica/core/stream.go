@@ -75,7 +75,8 @@ func (c *Core) prepared(e Prepared) []Action {
 
 // welcome accepts the stream c.in.
 func (c *Core) welcome() []Action {
-	c.in.welcomed, c.first, c.suspicion = true, false, ""
+	c.clearSuspicion()
+	c.in.welcomed, c.first = true, false
 	if c.state == Waiting {
 		c.state = Syncing
 	}
@@ -187,6 +188,9 @@ func (c *Core) silent() []Action {
 		c.state = Waiting
 		return append(out, Disarm{}, Note{Kind: "stream-lost", Text: "silence"})
 	case Replica:
+		if c.quorumProbe != nil {
+			return nil
+		}
 		if c.suspicion != "" {
 			return c.endHeadStart()
 		}

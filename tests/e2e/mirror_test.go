@@ -146,7 +146,7 @@ func TestMirrorInTrouble(t *testing.T) {
 	}
 	for name, run := range map[string]func(*mirrored){
 		"link": (*mirrored).losesLink, "memory error": (*mirrored).losesPage, "hot plug": (*mirrored).plugs, "suspend": (*mirrored).suspends,
-		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves,
+		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves, "switch": (*mirrored).losesSwitch,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if session(t) {
@@ -166,6 +166,23 @@ func (m *mirrored) losesLink() {
 		m.must(m.Node("a").Mend(testbed.Replication))
 		m.protected()
 	}
+}
+
+// losesSwitch takes the quorum away too. The primary's link is the last to return.
+func (m *mirrored) losesSwitch() {
+	leader := func(host string) string {
+		s, err := m.Node(host).Client().Status(m.t.Context())
+		m.must(err)
+		return s.Leader
+	}
+	for _, host := range []string{"a", "b"} {
+		m.must(m.Node(host).Cut(testbed.Silent, testbed.Cluster, testbed.Replication))
+	}
+	m.await("the loss of quorum", func() bool { return leader("a")+leader("b") == "" })
+	m.must(m.Node("b").Mend())
+	m.await("a quorum", func() bool { return leader("b") != "" })
+	m.must(m.Node("a").Mend())
+	m.serves()
 }
 
 func (m *mirrored) losesPage() {
