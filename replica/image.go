@@ -25,6 +25,8 @@ type Image struct {
 	// Decided is when it was decided that the image runs, on the same clock. A process that has not run
 	// since then for the detection time asks Raft before it lets anything out.
 	Decided time.Duration
+	// Marker is the term of a disk marker that was written before a restart; 0: none was.
+	Marker pact.Term
 	// Ran says that the image is further than Epoch: it is what a run has made of that.
 	Ran bool
 	// SecondCopy says that a run had started from Epoch, whether or not the image is made of it.

@@ -103,7 +103,7 @@ func (s *Side) clearMemory() error {
 	return s.memory.run(s.quit)
 }
 
-// markEarly writes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
+// markEarly writes and proposes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
 // here without the lost one.
 func (s *Side) markEarly(tenure pact.Term) {
 	s.waitSessions(0)
@@ -116,7 +116,11 @@ func (s *Side) markEarly(tenure pact.Term) {
 	}
 	if err != nil {
 		s.Step(core.Failed{Err: "mark the mirror's disks as current: " + err.Error()})
+		return
 	}
+	s.image.Marker = tenure
+	// If this is lost, the primary's side repeats it after the boot.
+	s.cfg.Handler.Propose(pact.Command{Kind: pact.Mark, Guest: s.cfg.Guest, Term: tenure, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", tenure)})
 }
 
 // AwaitsBoot reports that a restart waits for core.MayBoot.

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/evidence"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/names"
@@ -295,4 +296,12 @@ func (c *Control) CheckBalloon(name string, keep uint64) (pact.Assignment, error
 		return a, fmt.Errorf("%w: the guest must keep between %d and %d bytes of its memory", refusal.ErrRefused, min(minBalloon, size), size)
 	}
 	return a, nil
+}
+
+// CheckBooted refuses an operation on a guest whose restart is waiting for its start order.
+func (c *Control) CheckBooted(ctx context.Context, a pact.Assignment) error {
+	if a.Restarts() && a.Mode == pact.Solo && len(a.Spec.StartAfter) > 0 && c.hasFact(ctx, a.Primary.Host, a.Guest, link.FactAwaitsBoot) {
+		return fmt.Errorf("%w: the guest is waiting for others before it restarts: `pollux guest start %s` boots it now", refusal.ErrRefused, plain.Shell(a.Guest))
+	}
+	return nil
 }

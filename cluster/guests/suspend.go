@@ -25,6 +25,9 @@ func (c *Control) CheckSuspend(ctx context.Context, name string) (pact.Assignmen
 	if why := a.CanSuspend(); why != "" {
 		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)
 	}
+	if err := c.CheckBooted(ctx, a); err != nil {
+		return a, err
+	}
 	return a, c.p.Hosts.CheckSuspend(ctx, a)
 }
 

@@ -40,9 +40,13 @@ func Switched(before, a pact.Assignment) (bool, error) {
 
 // CopiesMemory asks a host whether a switchover is waiting for a memory copy there: of one guest, or of any for "".
 func (c *Control) CopiesMemory(ctx context.Context, host, guest string) bool {
+	return c.hasFact(ctx, host, guest, link.FactSwitchover)
+}
+
+func (c *Control) hasFact(ctx context.Context, host, guest, kind string) bool {
 	info, err := c.p.Reports.Of(ctx, host, peers.AnswerTime)
 	return err == nil && slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool {
-		return (guest == "" || p.Guest == guest) && p.Status.Fact(link.FactSwitchover) != nil
+		return (guest == "" || p.Guest == guest) && p.Status.Fact(kind) != nil
 	})
 }
 

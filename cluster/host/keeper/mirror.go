@@ -42,7 +42,7 @@ func (k *Keeper) tendRestart(a pact.Assignment, p *process.Process) (delaysStop 
 	if !stops || k.stop.unbooted.IsZero() {
 		return false
 	}
-	// Only a process that has booted confirms its disk marker. After a stop without the marker, the next start would need the lost host.
+	// The process confirms its disk marker when it boots, at the latest. After a stop without the marker, the next start would need the lost host.
 	k.stop.byForce = true
 	return len(a.Unproven) > 0 && time.Since(k.stop.unbooted) < Grace
 }

@@ -97,6 +97,9 @@ var ResetGuest = declare(Declaration{
 	Audit: logged("reset", "reset", "{guest}", opinfo.Exception|opinfo.Forwarded),
 }, func(c *call, _ *console.ResetRequest, _ *console.Guest) (action, error) {
 	a, err := c.d.Node().FindRunning(c.name)
+	if err == nil {
+		err = c.Control.CheckBooted(c.ctx, a)
+	}
 	return c.forward(a.Primary.Host, orders.Order{}), err
 })
 

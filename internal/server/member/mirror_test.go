@@ -214,6 +214,7 @@ func TestRestartsFollowTheStartOrder(t *testing.T) {
 	if g, err := w.client.Stop(ctx, "unwanted", console.StopRequest{}); err != nil || g.CurrentDisk != "b" {
 		t.Errorf("a stop during the wait: %+v, %v", g, err)
 	}
+	says(t, "a reset during the wait", second(w.client.Reset(ctx, "app", console.ResetRequest{})), console.CodeRefused, "boots it now")
 	booted := func(g *console.Guest) bool { return g.State == "solo" && g.CurrentDisk == "b" }
 	succeeds(t, second(w.client.Start(ctx, "urgent", console.StartRequest{})))
 	w.finds("urgent", "boots on request", booted)

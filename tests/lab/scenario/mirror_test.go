@@ -20,7 +20,7 @@ func TestPostgresOnAMirror(t *testing.T) {
 	s := newStage(t, options{image: minimalPostgres, memory: 160})
 	s.spent = true
 	var loads []*load
-	for _, round := range []struct {
+	for i, round := range []struct {
 		name     string
 		before   func()
 		restarts bool // otherwise that depends on how far the change of mode has come
@@ -44,9 +44,10 @@ func TestPostgresOnAMirror(t *testing.T) {
 		loads = append(loads, l)
 		s.setMode(pact.Mirror)
 		s.back(dead)
-		s.protected()
+		if s.protected(); i == 0 {
+			s.isolatePrimary()
+		}
 	}
-	s.isolatePrimary()
 	for _, l := range loads {
 		l.check(s.Context())
 	}
@@ -103,8 +104,8 @@ func (s *stage) isolatePrimary() {
 
 	old, next := s.hosts()
 	s.must(old.Name+" is isolated", errors.Join(old.Cut(lab.Control), old.Cut(lab.Replication)))
-	frames := func(direction string) string { // a tap receives what its guest sends
-		return s.onHost(old, "cat $(dirname /sys/class/net/*/tun_flags)/statistics/"+direction+"_packets")
+	frames := func(direction string) string { // a tap receives what its guest sends; pxp and pxv are the daemon's own
+		return s.onHost(old, "cat /sys/class/net/px[!pv]*/statistics/"+direction+"_packets")
 	}
 	sent := frames("rx")
 	for before := ""; sent != before; { // output that was acknowledged before the cut may still be leaving
