@@ -3,7 +3,7 @@
 #
 #   docs/model/check.sh [deep]
 #
-# Needs spin and gcc. Works in a folder of its own; takes one to two minutes, deep ten or more.
+# Needs spin and gcc. Works in a folder of its own; takes two to three minutes, deep ten or more.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 for tool in spin gcc; do
@@ -18,15 +18,20 @@ run() {
 	[ "$2" = 0 ] && optimize=-O2 || optimize=-O0
 	# shellcheck disable=SC2086 # a list of words
 	spin $1 -DMISTAKE="$2" -a "$here/pair.pml" >/dev/null
-	gcc $optimize -w -DSAFETY -DCOLLAPSE -DMEMLIM=12000 -o pan pan.c
+	# shellcheck disable=SC2086 # may be empty
+	gcc $optimize -w -DSAFETY $collapse -DMEMLIM=12000 -o pan pan.c
 	./pan -E -m500000
 }
 
+# Compressed states take less memory and more time.
+[ "${1:-}" = deep ] && collapse=-DCOLLAPSE || collapse=
 bounds="-DEPOCHS=3 -DTERMS=4 -DDEATHS=1 -DLOSSES=1"
 [ "${1:-}" = deep ] && deep="-DEPOCHS=4 -DTERMS=5 -DDEATHS=2 -DLOSSES=1"
 lockstep="-DLOCKSTEP=1 -DEPOCHS=3 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
 [ "${1:-}" = deep ] && deepLockstep="-DLOCKSTEP=1 -DEPOCHS=4 -DTERMS=4 -DDEATHS=1 -DLOSSES=2"
-for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}"; do
+mirror="-DMIRROR=1 -DLOCKSTEP=1 -DEPOCHS=2 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
+[ "${1:-}" = deep ] && deepMirror="-DMIRROR=1 -DEPOCHS=3 -DTERMS=4 -DDEATHS=0 -DLOSSES=1"
+for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}" "${deepMirror:-$mirror}"; do
 	run "$within" 0 >said
 	if ! grep -q 'errors: 0' said || grep -q 'Search not completed\|max search depth too small' said; then
 		cat said >&2
@@ -35,8 +40,9 @@ for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}"; do
 	fi
 	echo "model: holds in all $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' said) states with $within"
 done
-for mistake in 1 2 3 4 5 6 7 8 9 10 11; do
+for mistake in $(seq 17); do
 	[ $mistake -lt 8 ] || bounds=$lockstep
+	[ $mistake -lt 12 ] || bounds=$mirror
 	run "$bounds" $mistake >said
 	if ! grep -q 'assertion violated' said; then
 		echo "model: mistake $mistake is not found" >&2

@@ -13,10 +13,14 @@
  * With LOCKSTEP the replica runs the guest too. Its run is the number of the last epoch whose output it has produced as the primary
  * does. Where the two differ it simply gets no further.
  *
+ * With MIRROR the primary may stop and resume sending memory at any time that the protocol allows. Odd epochs write to the disk, even ones
+ * only answer reads. A restart may lose the latter.
+ *
  * What is checked, as assertions:
  *   output commit   an output that has left is in the image from which the guest goes on     (in COMMITTED)
  *   one voice       whoever is not the primary says at most what the new primary's image holds (in LEAVES)
  *   entitled        a promotion finds the image that the assignment speaks of                   (in TAKE_OVER)
+ *   memory          only a mirrored assignment leads to a restart; any other finds the memory   (in TAKE_OVER)
  *
  * docs/model/README.md says how it is run, with which bounds, and what it leaves out.
  */
@@ -36,6 +40,9 @@
 #ifndef LOCKSTEP
 #define LOCKSTEP 0
 #endif
+#ifndef MIRROR
+#define MIRROR 0
+#endif
 
 /* Deliberate mistakes, one at a time: see README.md. */
 #ifndef MISTAKE
@@ -52,15 +59,25 @@
 #define OLD_COMMON      9 /* the agreement of a run from an older epoch counts */
 #define FROM_IMAGE     10 /* a takeover goes on from the image although a run was heard */
 #define STALE_RUN      11 /* a run goes on after a newer epoch was acknowledged */
+#define DROP_EARLY     12 /* memory is dropped before DropMemory is committed */
+#define DROP_PROMISED  13 /* memory is dropped while ProtectMemory is open */
+#define PROMISE_EARLY  14 /* ProtectMemory is proposed before the memory copy is acknowledged */
+#define FREE_READS     15 /* output of an epoch without disk writes does not wait */
+#define SWITCH_MIRROR  16 /* a mirrored guest is switched over without a memory copy */
+#define RESTART_NO_RUN 17 /* a restart ignores the disk writes of a run that was heard */
 
 #define NONE 2
+#define NEVER 255
+
+/* The newest epoch up to e that has written to the disk. */
+#define WRITTEN(e) ((e) % 2 == 1 || (e) == 0 -> (e) : (e) - 1)
 
 /* Modes of the assignment. */
 #define SOLO      0
 #define PROTECTED 1
 
 /* Commands. */
-mtype = { Protect, Promote, GoSolo, Switchover, Cancel };
+mtype = { Protect, Promote, GoSolo, Switchover, Cancel, ProtectDisks, DropMemory, ProtectMemory }; /* ProtectDisks is Protect with Mirrored */
 
 /* What a process is. */
 #define IDLE    0
@@ -70,6 +87,7 @@ mtype = { Protect, Promote, GoSolo, Switchover, Cancel };
 /* The committed log: entry i is the assignment of term i. */
 typedef assignment {
 	bit  mode;
+	bit  mirrored;
 	bit  primary;
 	byte replica;        /* NONE while solo */
 	byte primaryInc;
@@ -91,18 +109,25 @@ bit  gate[2];                /* primary: output waits for the acknowledgement */
 bit  stands[2];              /* primary: the vCPUs stand still for a switchover */
 bit  filled[2];              /* replica: holds a whole image */
 bit  asked[2];               /* replica: has asked for its promotion */
-bit  proposed[2];            /* primary: has asked for Protect in this term */
+bit  proposed[2];            /* primary: has asked for Protect or a mode change in this term */
 bit  deciding[2];            /* primary: the stream is lost, the question stands */
 byte ran[2];                 /* replica: how far its run is, as it has told the primary; 0: it has told nothing */
+byte memoryFrom[2];          /* primary: the first epoch with complete memory; NEVER: it sends only disks */
+bit  noMemory[2];            /* replica: its image has only the disks */
+
+#define MIRRORED(h)       log[applied[h]].mirrored
+#define FAULT_TOLERANT(h) (log[applied[h]].mode == PROTECTED && !MIRRORED(h))
+#define STEADY(h)         (role[h] == PRIMARY && up && from == h && !deciding[h] && !stands[h])
+#define SEND(h)           data!epoch[h], (epoch[h] < memoryFrom[h])
 
 /* From where a replica goes on. */
-#define GOES_ON(h) ((ran[h] > 0 && MISTAKE != FROM_IMAGE) -> ran[h] : epoch[h])
+#define GOES_ON(h) ((ran[h] > 0 && MISTAKE != FROM_IMAGE && !(MISTAKE == RESTART_NO_RUN && MIRRORED(h))) -> ran[h] : epoch[h])
 
 /* The stream, of which there is one. */
 bit  up = 0;
 byte from = 0;
 byte toInc = 0;
-chan data = [2] of { byte };
+chan data = [2] of { byte, bit };  /* an epoch, and whether it lacks memory */
 chan acks = [2] of { byte, byte }; /* an epoch, and 0 for its acknowledgement or how far a run from it has come */
 
 /* Proposals under way: kind, host, incarnation, term, epoch, the other's incarnation. */
@@ -126,12 +151,12 @@ byte losses = 0;
 
 inline lose() {
 	up = 0;
-	do :: data?_ :: acks?_, _ :: empty(data) && empty(acks) -> break od
+	do :: data?_, _ :: acks?_, _ :: empty(data) && empty(acks) -> break od
 }
 
 inline reset(h) {
 	role[h] = IDLE; epoch[h] = 0; acked[h] = 0; gate[h] = 0; stands[h] = 0;
-	filled[h] = 0; asked[h] = 0; proposed[h] = 0; deciding[h] = 0; ran[h] = 0
+	filled[h] = 0; asked[h] = 0; proposed[h] = 0; deciding[h] = 0; ran[h] = 0; memoryFrom[h] = 0; noMemory[h] = 0
 }
 
 /* Raft commits a proposal: the state machine's rules (cluster/pact). */
@@ -139,12 +164,14 @@ inline commit(kind, h, i, t, e, other) {
 	if
 	:: last < TERMS && (t == last || MISTAKE == OLD_TERM) ->
 		if
-		:: kind == Protect && log[last].mode == SOLO && log[last].primary == h && (log[last].primaryInc == i || MISTAKE == OLD_INCARNATION) ->
+		:: (kind == Protect || kind == ProtectDisks) && log[last].mode == SOLO && log[last].primary == h && (log[last].primaryInc == i || MISTAKE == OLD_INCARNATION) ->
 			log[last + 1].mode = PROTECTED; log[last + 1].primary = h; log[last + 1].primaryInc = i;
 			log[last + 1].replica = 1 - h; log[last + 1].replicaInc = other; log[last + 1].base = log[last].base;
+			log[last + 1].mirrored = (kind == ProtectDisks);
 			last++
 		:: kind == Promote && log[last].mode == PROTECTED && log[last].replica == h && (log[last].replicaInc == i || MISTAKE == OLD_INCARNATION) ->
-			assert(out <= e); /* output commit: what has left is in the image */
+			assert((log[last].mirrored -> WRITTEN(out) : out) <= e); /* output commit: what has left is in the image */
+			out = (out > e -> e : out);
 			log[last + 1].mode = SOLO; log[last + 1].primary = h; log[last + 1].primaryInc = i;
 			log[last + 1].replica = NONE; log[last + 1].replicaInc = 0; log[last + 1].base = e;
 			last++
@@ -157,9 +184,10 @@ inline commit(kind, h, i, t, e, other) {
 			log[last + 1].mode = PROTECTED; log[last + 1].primary = 1 - h; log[last + 1].primaryInc = log[last].replicaInc;
 			log[last + 1].replica = h; log[last + 1].replicaInc = i; log[last + 1].base = e;
 			last++
-		:: kind == Cancel && log[last].mode == PROTECTED && log[last].primary == h && log[last].primaryInc == i ->
+		:: (kind == Cancel || kind == DropMemory || kind == ProtectMemory) && log[last].mode == PROTECTED && log[last].primary == h && log[last].primaryInc == i ->
 			log[last + 1].mode = PROTECTED; log[last + 1].primary = h; log[last + 1].primaryInc = i;
 			log[last + 1].replica = log[last].replica; log[last + 1].replicaInc = log[last].replicaInc; log[last + 1].base = log[last].base;
+			log[last + 1].mirrored = (kind == Cancel -> log[last].mirrored : kind == DropMemory);
 			last++
 		:: else /* refused */
 		fi
@@ -193,6 +221,14 @@ active proctype Raft() {
 	:: atomic { TAKEN(Switchover, 1) }
 	:: atomic { TAKEN(Cancel, 0) }
 	:: atomic { TAKEN(Cancel, 1) }
+#if MIRROR
+	:: atomic { TAKEN(ProtectDisks, 0) }
+	:: atomic { TAKEN(ProtectDisks, 1) }
+	:: atomic { TAKEN(DropMemory, 0) }
+	:: atomic { TAKEN(DropMemory, 1) }
+	:: atomic { TAKEN(ProtectMemory, 0) }
+	:: atomic { TAKEN(ProtectMemory, 1) }
+#endif
 	od
 }
 
@@ -205,7 +241,9 @@ inline apply(h) {
 		:: role[h] == PRIMARY -> skip
 		:: role[h] == REPLICA ->
 			/* It takes over, or takes the guest in a switchover: from the image that the entry speaks of. */
-			assert(filled[h] && (GOES_ON(h) == log[applied[h]].base || MISTAKE == SAY_AFTER_ASK));
+			assert(filled[h] && (GOES_ON(h) == log[applied[h]].base || MISTAKE == SAY_AFTER_ASK || MISTAKE == RESTART_NO_RUN));
+			assert(!noMemory[h] || log[applied[h] - 1].mirrored && log[applied[h]].mode == SOLO);
+			noMemory[h] = 0;
 			epoch[h] = log[applied[h]].base; ran[h] = 0;
 			role[h] = PRIMARY; acked[h] = epoch[h]; asked[h] = 0;
 			if :: up && from != h -> lose() :: else fi
@@ -221,7 +259,7 @@ inline apply(h) {
 		:: role[h] == PRIMARY && log[applied[h]].mode == PROTECTED && log[applied[h]].replica == h && log[applied[h]].replicaInc == inc[h] ->
 			/* A switchover: it holds the image of the final epoch, and is the replica. */
 			role[h] = REPLICA; filled[h] = 1; epoch[h] = log[applied[h]].base; gate[h] = 0; stands[h] = 0;
-			proposed[h] = 0; deciding[h] = 0; asked[h] = 0; acked[h] = 0;
+			proposed[h] = 0; deciding[h] = 0; asked[h] = 0; acked[h] = 0; memoryFrom[h] = 0;
 			if :: up && from == h -> lose() :: else fi
 		:: role[h] == PRIMARY && !(log[applied[h]].mode == PROTECTED && log[applied[h]].replica == h && log[applied[h]].replicaInc == inc[h]) ->
 			/* The loser stops, and comes back as another. */
@@ -243,10 +281,11 @@ proctype Host(bit h) {
 	/* The guest runs an epoch; its end is captured and sent. Solo, its output leaves at once. */
 	:: atomic { role[h] == PRIMARY && !stands[h] && epoch[h] < EPOCHS && (!up || from != h || nfull(data)) ->
 		epoch[h]++;
-		if :: up && from == h -> data!epoch[h] :: else fi;
+		if :: up && from == h -> SEND(h) :: else fi;
 		if
 		:: !gate[h] -> LEAVES(h, epoch[h])
 		:: gate[h] && MISTAKE == EARLY_RELEASE -> LEAVES(h, epoch[h])
+		:: MISTAKE == FREE_READS && MIRRORED(h) && memoryFrom[h] == NEVER && WRITTEN(epoch[h]) <= acked[h] -> LEAVES(h, epoch[h])
 		:: else
 		fi }
 
@@ -256,7 +295,7 @@ proctype Host(bit h) {
 		if
 		:: r == 0 -> acked[h] = n; if :: gate[h] && !deciding[h] -> LEAVES(h, n) :: else fi
 		/* So does the word of a run from the newest epoch, for the output of the running one. */
-		:: r > epoch[h] && (n == epoch[h] || MISTAKE == OLD_COMMON) && log[applied[h]].mode == PROTECTED && !deciding[h] && !stands[h] ->
+		:: r > epoch[h] && (n == epoch[h] || MISTAKE == OLD_COMMON) && FAULT_TOLERANT(h) && !deciding[h] && !stands[h] ->
 			LEAVES(h, epoch[h] + 1)
 		:: else
 		fi; n = 0; r = 0 }
@@ -265,13 +304,28 @@ proctype Host(bit h) {
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && !up && !proposed[h] && !deciding[h] && role[1 - h] == IDLE ->
 		up = 1; from = h; toInc = inc[1 - h]; role[1 - h] = REPLICA; filled[1 - h] = 0; epoch[1 - h] = 0;
 		acked[h] = 0;
-		if :: epoch[h] > 0 -> data!epoch[h] :: else -> data!0 fi }
+		if :: memoryFrom[h] = 0 :: MIRROR -> memoryFrom[h] = NEVER fi;
+		SEND(h) }
 
 	/* Output is held from the end of an epoch on; Protect is asked when that one is acknowledged. */
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && up && from == h && !gate[h] && !proposed[h] && MISTAKE != ASK_BEFORE_HOLD -> gate[h] = 1 }
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && up && from == h && (gate[h] || MISTAKE == ASK_BEFORE_HOLD) && !proposed[h] && !deciding[h] &&
 		filled[1 - h] && acked[h] == epoch[h] && empty(data) && MAY_PROPOSE(Protect, h) ->
-		proposed[h] = 1; PROPOSE(Protect, h, epoch[h], toInc) }
+		proposed[h] = 1;
+		if :: acked[h] >= memoryFrom[h] -> PROPOSE(Protect, h, epoch[h], toInc) :: else -> PROPOSE(ProtectDisks, h, epoch[h], toInc) fi }
+
+#if MIRROR
+	/* To a mirror: ask first, and drop the memory when no applied or open entry promises it. */
+	:: atomic { STEADY(h) && FAULT_TOLERANT(h) && !proposed[h] && MAY_PROPOSE(DropMemory, h) ->
+		proposed[h] = 1; PROPOSE(DropMemory, h, 0, 0);
+		if :: MISTAKE == DROP_EARLY -> memoryFrom[h] = NEVER :: else fi }
+	:: atomic { STEADY(h) && !FAULT_TOLERANT(h) && memoryFrom[h] != NEVER && (!proposed[h] || MISTAKE == DROP_PROMISED && MIRRORED(h)) -> memoryFrom[h] = NEVER }
+
+	/* And back: the next epoch completes a memory copy, and its acknowledgement allows the question. */
+	:: atomic { STEADY(h) && MIRRORED(h) && memoryFrom[h] == NEVER && epoch[h] < EPOCHS -> memoryFrom[h] = epoch[h] + 1 }
+	:: atomic { STEADY(h) && MIRRORED(h) && !proposed[h] && (MISTAKE == PROMISE_EARLY -> epoch[h] : acked[h]) >= memoryFrom[h] && MAY_PROPOSE(ProtectMemory, h) ->
+		proposed[h] = 1; PROPOSE(ProtectMemory, h, 0, 0) }
+#endif
 
 	/* The stream is lost, or believed to be: whoever was promised something must be asked about. */
 	:: atomic { role[h] == PRIMARY && up && from == h && losses < LOSSES -> losses++; lose();
@@ -284,9 +338,10 @@ proctype Host(bit h) {
 	:: atomic { role[h] == PRIMARY && !up && gate[h] && !deciding[h] && (proposed[h] || log[applied[h]].mode == PROTECTED) -> deciding[h] = 1 }
 
 	/* A switchover: stand still, wait for the final epoch, ask. */
-	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == PROTECTED && up && from == h && !stands[h] && (!LOCKSTEP || epoch[h] < EPOCHS && nfull(data)) ->
+	:: atomic { role[h] == PRIMARY && (FAULT_TOLERANT(h) || MISTAKE == SWITCH_MIRROR && MIRRORED(h)) && !proposed[h] && up && from == h && !stands[h] &&
+		(!LOCKSTEP || epoch[h] < EPOCHS && nfull(data)) ->
 		stands[h] = 1;
-		if :: LOCKSTEP -> epoch[h]++; data!epoch[h] :: else fi /* the final epoch, which ends the run */ }
+		if :: LOCKSTEP -> epoch[h]++; SEND(h) :: else fi /* the final epoch, which ends the run */ }
 	:: atomic { role[h] == PRIMARY && stands[h] && acked[h] == epoch[h] && log[applied[h]].mode == PROTECTED && up && from == h && MAY_PROPOSE(Switchover, h) ->
 		PROPOSE(Switchover, h, epoch[h], 0) }
 	:: atomic { role[h] == PRIMARY && stands[h] && MAY_PROPOSE(Cancel, h) -> PROPOSE(Cancel, h, 0, 0) }
@@ -299,11 +354,11 @@ proctype Host(bit h) {
 
 	/* The replica takes an epoch and acknowledges it: never again once it has asked. */
 	:: atomic { role[h] == REPLICA && up && from != h && toInc == inc[h] && nempty(data) && nfull(acks) && (!asked[h] || MISTAKE == ACK_AFTER_ASK) ->
-		data?n; epoch[h] = n; filled[h] = 1; acks!n, 0; n = 0;
+		data?n, noMemory[h]; epoch[h] = n; filled[h] = 1; acks!n, 0; n = 0;
 		if :: MISTAKE != STALE_RUN -> ran[h] = 0 :: else fi }
 
 	/* Its run produces the output of one more epoch, and the primary is told: never again once it has asked, nor after a final epoch. */
-	:: atomic { LOCKSTEP && role[h] == REPLICA && up && from != h && toInc == inc[h] && filled[h] && nfull(acks) && log[applied[h]].mode == PROTECTED &&
+	:: atomic { LOCKSTEP && role[h] == REPLICA && up && from != h && toInc == inc[h] && filled[h] && !noMemory[h] && nfull(acks) && log[applied[h]].mode == PROTECTED &&
 		(!asked[h] || MISTAKE == SAY_AFTER_ASK) && !(stands[1 - h] && epoch[1 - h] == epoch[h]) && epoch[h] < EPOCHS && ran[h] < EPOCHS ->
 		ran[h] = (ran[h] > 0 -> ran[h] + 1 : epoch[h] + 1); acks!epoch[h], ran[h] }
 
