@@ -67,6 +67,7 @@ func (r *run) reconnectAtRestarts(ctx context.Context, g *console.Guest) (stop f
 		for last := g.Assignment.Restarted; ctx.Err() == nil; {
 			if now, err := r.stage.Fresh(ctx); err == nil && now.Assignment.Restarted > last {
 				last = now.Assignment.Restarted
+				r.tell("restarted on %s in term %d", now.Primary, last)
 				r.lines.cut()
 			}
 		}
