@@ -154,7 +154,7 @@ func (h *host) follow() {
 func (h *host) tell() {
 	if a, ok := h.state.Guest(guestName); ok {
 		if a.Restarts() && h.w.seed%2 == 0 {
-			a.Spec.StartAfter = []string{"another"} // see MayBoot in look
+			a.Spec.StartAfter = []string{"another"} // see OrderBoot in look
 		}
 		for _, p := range h.living() {
 			p.inbox <- link.Message{Assignment: &a}
@@ -251,8 +251,8 @@ func (h *host) look(d *dice) {
 		if e := p.roles.Engine(); e != nil && a.Desired == pact.DesiredStopped && !p.dead() && !p.frozen() {
 			e.PowerOff("its power button was pressed")
 		}
-		if !p.frozen() && p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
-			p.roles.Side().Step(core.MayBoot{})
+		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
+			p.inbox <- link.Message{Order: &link.Order{Kind: link.OrderBoot}}
 		}
 		if twin := h.w.twin(a); !twin.Same(h.told[p.party]) {
 			h.told[p.party] = twin

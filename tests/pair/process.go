@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/lockstep"
+	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -150,7 +151,9 @@ func (p *process) listen(ctx context.Context) {
 			if m.Answer != nil || m.Assignment != nil && m.Assignment.Term > p.roles.Term() {
 				p.unasked.Store(0)
 			}
-			p.roles.Take(m)
+			if !p.roles.Take(m) && m.Order.Kind == link.OrderBoot {
+				p.roles.Side().Step(core.MayBoot{})
+			}
 		case <-ctx.Done():
 			return
 		}

@@ -107,7 +107,10 @@ func (s *side) awaitBoot() {
 			d.state, d.term, d.torn = "current", a.Tenure, false
 		})
 	})
-	s.p.after(s.w.upTo(500*time.Millisecond), func() { s.step(replica.MayBoot{}) })
+	s.p.after(s.w.upTo(500*time.Millisecond), func() {
+		s.p.gate() // as before any message of the daemon
+		s.step(replica.MayBoot{})
+	})
 }
 
 // changeMode is an operator's change of mode or the fallback from a slow replica. Some are reversed before they are complete.
