@@ -30,8 +30,7 @@ bounds="-DEPOCHS=3 -DTERMS=4 -DDEATHS=1 -DLOSSES=1"
 lockstep="-DLOCKSTEP=1 -DEPOCHS=3 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
 [ "${1:-}" = deep ] && deepLockstep="-DLOCKSTEP=1 -DEPOCHS=4 -DTERMS=4 -DDEATHS=1 -DLOSSES=2"
 mirror="-DMIRROR=1 -DLOCKSTEP=1 -DEPOCHS=2 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
-[ "${1:-}" = deep ] && deepMirror="-DMIRROR=1 -DEPOCHS=3 -DTERMS=4 -DDEATHS=0 -DLOSSES=1"
-for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}" "${deepMirror:-$mirror}"; do
+for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}" "$mirror"; do
 	run "$within" 0 >said
 	if ! grep -q 'errors: 0' said || grep -q 'Search not completed\|max search depth too small' said; then
 		cat said >&2
