@@ -118,7 +118,7 @@ func (t *trouble) changeMode() bool {
 	if !t.w.mirrors() {
 		return false
 	}
-	soon := t.upTo([]time.Duration{10, 60, 600}[t.rng.IntN(3)] * time.Millisecond)
+	soon := t.upTo(time.Duration([]int{10, 60, 600}[t.rng.IntN(3)]) * time.Millisecond)
 	if p := t.primary(); p != nil && t.one(4) {
 		p.trace("falls back to a mirror for %v", soon)
 		p.engine.mirror.fallback = p.now() + soon

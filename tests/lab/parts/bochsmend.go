@@ -26,6 +26,9 @@ var bochsMends = []mend{
 		"  vm->idt_vector_info = vector | (BX_EXTERNAL_INTERRUPT << 8);\n  vm->idt_vector_error_code = 0;\n  BX_CPU_THIS_PTR EXT = 1;\n"},
 	// The descriptor of posted interrupts is refused where it does not begin a page: 64 bytes is all that it must be aligned to.
 	{"cpu/vmx.cc", "! IsValidPageAlignedPhyAddr(vm->pid_addr)", "! IsValidPhyAddr(vm->pid_addr) || (vm->pid_addr & 63)"},
+	// A notification without a pending posted interrupt finds the vector -1, and delivers it as 255. Linux never acknowledges that one, so the
+	// guest gets no interrupt again.
+	{"cpu/vapic.cc", "BX_CPU_THIS_PTR lapic->highest_priority_int(virr);", "BX_MAX(0, BX_CPU_THIS_PTR lapic->highest_priority_int(virr));"},
 	// XRSTORS leaves MXCSR as it was where the state to restore is the initial one: a guest has the exception flags of its host's programs.
 	{"cpu/xsave.cc", "    else\n      xrstor_init_sse_state();\n", "    else {\n      xrstor_init_sse_state();\n      if (compaction) BX_MXCSR_REGISTER = MXCSR_RESET;\n    }\n"},
 	// With several processors, the jump to an exception's handler does not count as done. An exit right after it takes the guest back to the
