@@ -138,7 +138,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 			s.variant = q.State
 		}
 		err := r.inject(ctx, s, q)
-		if err != nil && s.Target == Replica && strings.Contains(err.Error(), "holds no memory") {
+		if err != nil && strings.Contains(err.Error(), "holds no memory") {
 			s.variant, err = "refused for a mirror", nil
 		}
 		return err

@@ -52,6 +52,8 @@ func (f Fault) check(a pact.Assignment) error {
 		err = fmt.Errorf("there is no replica (%s)", a.Mode)
 	case f.Replica && f.Memory != nil && a.Mirrored:
 		err = errors.New("the guest is mirrored, so its replica holds no memory")
+	case f.Memory != nil && f.Memory.State == link.PageClean && a.Mirrored:
+		err = errors.New("the guest is mirrored, so its replica holds no memory and no page is clean: omit --state")
 	case f.Memory != nil:
 		err = f.checkMemory(a.Spec)
 	case f.Disk != nil && (f.Disk.Disk < 0 || f.Disk.Disk >= len(a.Spec.Disks)):
