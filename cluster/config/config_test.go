@@ -77,6 +77,7 @@ func TestErrorsSayWhereAndWhat(t *testing.T) {
 		"a link's port":    {strings.Replace(good, "replication_address = \"10.77.2.1\"", "replication_addresses = [\"10.77.2.1:1\"]", 1), []string{"replication_address", "10.77.2.1:1", "without a port"}},
 		"a link twice":     {strings.Replace(good, "replication_address = \"10.77.2.1\"", "replication_addresses = [\"10.77.2.1\", \"10.77.2.1\"]", 1), []string{"replication_addresses", "twice"}},
 		"links both ways":  {"replication_addresses = [\"10.77.3.1\"]\n" + good, []string{"replication_addresses", "are both set"}},
+		"journal in MiB":   {good + "\n[dataplane]\njournal_bytes = 512\n", []string{"dataplane.journal_bytes", "128 MiB"}},
 		"no measure":       {good + "\n[dataplane]\nwithout = [\"user\"]\n", []string{"dataplane.without", "own-user"}},
 		"no directories":   {good + "\n[files]\nboot = []\n", []string{"files.boot", "omit the key"}},
 		"a relative one":   {good + "\n[files]\ndumps = [\"crash\"]\n", []string{"files.dumps", "crash", "absolute"}},

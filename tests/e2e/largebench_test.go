@@ -160,8 +160,8 @@ func TestBenchSparseDisks(t *testing.T) {
 	l.measure("restore as a new guest", func() { round++ }, func() {
 		l.guest("restore", "--from", l.backups, "--as", fmt.Sprint("copy", round), "--isolated", "--yes")
 	})
-	size := 12
-	l.measure("grow by 1 TiB", func() { size++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("5=%dT", size)) })
+	disk := 0 // another one each round, because a file on ext4 must stay under 16 TiB
+	l.measure("grow by 1 TiB", func() { disk++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("%d=14T", disk)) })
 	l.measure("resync", func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
 	l.measure("replica move", nextHost, func() {
 		l.guest("hosts", "a,"+to)

@@ -92,6 +92,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"firmware.swtpm":            file("swtpm"),
 		"dataplane.without":         []string{"limits"},
 		"dataplane.delta_cache_mib": 64,
+		"dataplane.journal_bytes":   int64(128 << 20),
 		"files.boot":                []string{"/srv"},
 		"files.dumps":               []string{"/srv"},
 		"fencing.hosts":             map[string]config.FenceDevice{"b": {Agent: "/bin/false", Action: "off", Timeout: config.Duration(time.Second), Retries: &retries}},
