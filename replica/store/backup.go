@@ -93,6 +93,11 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 		return total, ErrBackupRuns
 	}
 	defer s.copying.Store(false)
+	if s.torn.Load() && !s.w.isDirect() { // a guest is protected before the end of its resync is flushed
+		if err := s.awaitApplied(ctx); err != nil {
+			return total, err
+		}
+	}
 	if s.torn.Load() {
 		return total, ErrNotWhole
 	}
@@ -173,16 +178,20 @@ func (b *backup) plan() error {
 // awaitCommitted dates the backup. A replica's disks lag behind the epochs that it has acknowledged, so it waits for these.
 func (b *backup) awaitCommitted() error {
 	b.asOf = time.Now()
+	return b.s.awaitApplied(b.ctx)
+}
+
+func (s *Store) awaitApplied(ctx context.Context) error {
 	applied := make(chan struct{})
 	go func() {
 		defer close(applied)
-		_ = b.s.Settled()() // disks that have failed are worth a last backup
+		_ = s.Settled()() // disks that have failed are worth a last backup
 	}()
 	select {
 	case <-applied:
-	case <-b.ctx.Done(): // the epochs may wait for room
+	case <-ctx.Done(): // the epochs may wait for room
 	}
-	return context.Cause(b.ctx)
+	return context.Cause(ctx)
 }
 
 func (b *backup) setPointInTime() error {

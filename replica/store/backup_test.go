@@ -172,6 +172,9 @@ func TestBackupsThatFail(t *testing.T) {
 		t.Errorf("a copy that is being filled: %v", err)
 	}
 	commit(t, s, 1, false, 0, "")
+	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); err != nil {
+		t.Errorf("right after the last epoch of a resync: %v", err)
+	}
 	if err := takeOver(s, 6, 1); err != nil {
 		t.Fatal(err)
 	}
