@@ -161,7 +161,7 @@ func TestBenchSparseDisks(t *testing.T) {
 		l.guest("restore", "--from", l.backups, "--as", fmt.Sprint("copy", round), "--isolated", "--yes")
 	})
 	disk := 0 // another one each round, because a file on ext4 must stay under 16 TiB
-	l.measure("grow by 1 TiB", func() { disk++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("%d=14T", disk)) })
+	l.measure("grow to 14 TiB", func() { disk++ }, func() { l.guest("set", "--disk-size", fmt.Sprintf("%d=14T", disk)) })
 	l.measure("resync", func() { l.Ignore("b", true); l.must(l.Node("b").PowerOff()); change() }, func() { l.bringBack("b") })
 	l.measure("replica move", nextHost, func() {
 		l.guest("hosts", "a,"+to)
