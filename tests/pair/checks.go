@@ -57,14 +57,19 @@ func (w *world) hears(p *process, frame []byte) {
 	id := binary.LittleEndian.Uint64(frame)
 	w.mu.Lock()
 	f, seen := w.moments[id], w.seen
-	w.unheard = nil
 	w.counts["frames"]++
 	good := f != nil && (seen == nil || f.has(seen))
 	late := !good && f != nil && seen.has(f)
 	if f == nil && w.restart.allowsLate(p, id) {
+		for i, l := range w.unheard {
+			if m := l.moments[id]; m != nil && m.has(l.seen) {
+				w.unheard[i].seen, w.unheard[i].seenBy = m, p
+			}
+		}
 		w.mu.Unlock()
 		return
 	}
+	w.unheard = nil
 	if good {
 		w.seen, w.seenBy = f, p
 		clear(w.lost)
@@ -114,7 +119,7 @@ func (w *world) goesOn(p *process, now *moment) {
 }
 
 // boots checks a cold start: the disk holds what the guest had in its last life, unless an operator has ordered the start from
-// another copy. Until something is heard of the guest after such an order, the copy of the life before it is still the current one.
+// another copy. Until something is heard of the guest after such an order or a restart on a mirror, the copy of the life before it is still the current one.
 func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.trace("%v boots the guest", p)
 	w.mu.Lock()
@@ -127,7 +132,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.moments[now.id] = now
 	w.seen, w.seenBy = now, p
 	byOrder := w.rewound == p.party
-	if byOrder {
+	if byOrder || !p.cold {
 		w.unheard = append(before, last)
 	}
 	w.mu.Unlock()

@@ -54,7 +54,7 @@ type world struct {
 	counts  map[string]int
 	procs   map[pact.Party]*process
 	life                        // the guest's present one
-	unheard []life              // those before it, where it began by order and nothing was heard of it yet
+	unheard []life              // those before it, where it began by order or on a mirror and nothing was heard of it yet
 	former  map[uint64]*moment  // of all lives that are over
 	restart restart             // the newest failover to a mirror
 	mayBoot map[pact.Party]bool // got the guest by a start, or by the failover of a mirrored guest
