@@ -122,9 +122,11 @@ func (w *world) goesOn(p *process, now *moment) {
 // another copy. Until something is heard of the guest after such an order or a restart on a mirror, the copy of the life before it is still the current one.
 func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.trace("%v boots the guest", p)
+	applied, _ := p.roles.Applied()
+	restarts := !p.cold || applied.Restarts() // a process that once started cold may have become the mirror
 	w.mu.Lock()
 	w.counts["cold starts"]++
-	w.checkRestart(p, found)
+	w.checkRestart(p, restarts, found)
 	last, before := w.life, w.unheard
 	now.id = w.last.Add(1)
 	now.durable = now
@@ -132,7 +134,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.moments[now.id] = now
 	w.seen, w.seenBy = now, p
 	byOrder := w.rewound == p.party
-	if byOrder || !p.cold {
+	if byOrder || restarts {
 		w.unheard = append(before, last)
 	}
 	w.mu.Unlock()

@@ -101,11 +101,11 @@ type restart struct {
 }
 
 // checkRestart checks that a process may boot the guest; the mutex is held.
-func (w *world) checkRestart(p *process, found *sectors) {
+func (w *world) checkRestart(p *process, restarts bool, found *sectors) {
 	if !w.mayBoot[p.party] {
 		go w.violation("fault tolerance", "%v boots a guest that it should have resumed", p)
 	}
-	if !p.cold {
+	if restarts {
 		w.counts["restarts"]++
 		w.restart = restart{p, w.life, w.last.Load(), found}
 	}
