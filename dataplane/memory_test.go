@@ -86,8 +86,24 @@ func TestHeal(t *testing.T) {
 	for _, p := range pages {
 		contents[p] = bytes.Clone(a.p.machine.RAM().Page(p))
 	}
+	if err := memory.CanPoison(); err != nil {
+		t.Skipf("needs userfaultfd: %v", err)
+	}
+	poisonClean := func(page int) {
+		t.Helper()
+		// KVM may log a page as dirty that was only read. The next checkpoint clears that.
+		for end := time.Now().Add(bound); ; r.ask(a) {
+			err := a.p.machine.InjectDamage(page, vmm.Injection{Clean: true, Quiet: true})
+			if err == nil {
+				return
+			}
+			if !errors.Is(err, vmm.ErrPageDirty) || time.Now().After(end) {
+				t.Fatal(err)
+			}
+		}
+	}
 	for i := range 8 {
-		poison(t, a, pages[i%len(pages)])
+		poisonClean(pages[i%len(pages)])
 		for range 3 {
 			if r.ask(a, b) != a {
 				t.Fatal("b answered while a is the primary")
@@ -95,7 +111,7 @@ func TestHeal(t *testing.T) {
 		}
 	}
 	for _, p := range pages[:min(len(pages), 40)] {
-		poison(t, a, p)
+		poisonClean(p)
 	}
 	for range 10 {
 		if r.ask(a, b) != a {

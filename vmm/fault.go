@@ -261,6 +261,10 @@ func (m *Machine) InjectDamage(page int, how Injection) error {
 }
 
 func (m *Machine) injectDamage(page int, how Injection) error {
+	if how.Clean {
+		// Poison unmaps the page first. If a vCPU read it just then, KVM could map it writable and log it as dirty.
+		defer m.holdVCPUs()()
+	}
 	m.Lock() // no checkpoint comes between
 	defer m.Unlock()
 	if how.Clean {

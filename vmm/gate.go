@@ -41,6 +41,7 @@ type gate struct {
 	started bool // by Start, until Stop
 	staying bool // by an OnPause that said so, until Resume
 	overdue int  // disks that keep a request of the guest waiting for too long
+	holds   int  // callers of holdVCPUs
 	closing bool
 	power   platform.PowerEvent
 	told    bool // OnPower has been called
@@ -49,7 +50,7 @@ type gate struct {
 
 // held says whether the vCPUs have to wait.
 func (g *gate) held() bool {
-	return !g.started || g.staying || g.overdue > 0 || g.power != 0 || g.broken
+	return !g.started || g.staying || g.overdue > 0 || g.holds > 0 || g.power != 0 || g.broken
 }
 
 // reserved says that no pause may begin.
@@ -189,6 +190,26 @@ func (m *Machine) diskOverdue(waits bool) {
 	g.broadcast()
 }
 
+// holdVCPUs returns when no vCPU is in the guest, and keeps them out until release is called. Devices and pauses go on.
+func (m *Machine) holdVCPUs() (release func()) {
+	g := &m.gate
+	g.Lock()
+	defer g.Unlock()
+	g.holds++
+	if g.started && !g.closing {
+		m.callOut()
+	}
+	for g.started && !g.closing && g.arrived < len(m.vcpus) {
+		g.wait(false)
+	}
+	return func() {
+		g.Lock()
+		defer g.Unlock()
+		g.holds--
+		g.broadcast()
+	}
+}
+
 // callOut makes every vCPU thread come to the gate. The gate's mutex is held.
 func (m *Machine) callOut() {
 	m.attention.Store(true)
@@ -208,7 +229,7 @@ func (m *Machine) attend(v *vcpu) bool {
 	release := g.releases
 	if g.arrived++; g.arrived == len(m.vcpus) {
 		g.out = time.Now()
-		if m.eachItsOwn || g.claimed || !g.started { // somebody waits for that
+		if m.eachItsOwn || g.claimed || g.holds > 0 || !g.started { // somebody waits for that
 			g.broadcast()
 		}
 	}
