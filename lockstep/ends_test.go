@@ -106,18 +106,24 @@ func (p *slowPause) Capture(c *vmm.Capture) error {
 	return p.Pause.Capture(c)
 }
 
-// The replica's process ends during a capture. next is its successor, or nobody.
-func captureOutlivesStream(t *testing.T, next link.Peer) *bench {
-	b := newBench(t, 0)
+// duringCapture returns a protected guest in the middle of a capture, which lasts until slow is closed.
+func duringCapture(t *testing.T) (b *bench, slow chan struct{}) {
+	b = newBench(t, 0)
 	m := &slowMachine{fakeMachine: b.m, in: make(chan struct{})}
 	b.e.cfg.Machine, b.e.cfg.Host = m, &protectHost{fakeHost: b.h, r: b.r}
 	b.m.onPause = func(p Pause) bool { return b.e.OnPause(&slowPause{p, m}) }
 	b.protect()
 	b.quiet()
-	slow := make(chan struct{})
+	slow = make(chan struct{})
 	m.slow = slow
 	b.m.send("one")
 	<-m.in
+	return b, slow
+}
+
+// The replica's process ends during a capture. next is its successor, or nobody.
+func captureOutlivesStream(t *testing.T, next link.Peer) *bench {
+	b, slow := duringCapture(t)
 	b.r.get(func() { b.r.party, b.r.gone = next.Party, next.Party.IsZero() })
 	b.r.cut()
 	b.untilMode("solo")
@@ -130,6 +136,21 @@ func captureOutlivesStream(t *testing.T, next link.Peer) *bench {
 func TestCaptureOutlivesTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := captureOutlivesStream(t, link.Peer{})
+		time.Sleep(time.Second)
+		if !b.m.send("two") {
+			t.Errorf("the guest is dead: %s", b.status().Detail)
+		}
+		b.close()
+	})
+}
+
+func TestMirrorModeBeginsDuringACapture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, slow := duringCapture(t)
+		b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Mirrors: true, Address: "b:1"})
+		b.h.commit(pact.Command{Kind: pact.SetMode, Guest: "g", ID: "mode", Term: b.h.now().Term, Mode: pact.Mirror})
+		b.until("mirrored", func() bool { return b.h.now().Mirrored })
+		close(slow)
 		time.Sleep(time.Second)
 		if !b.m.send("two") {
 			t.Errorf("the guest is dead: %s", b.status().Detail)

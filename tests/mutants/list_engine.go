@@ -188,12 +188,10 @@ func engine() []Mutant {
 			Package: "./lockstep", Run: "^TestFillByRecord$",
 		},
 		{
-			Name:  "a stream begins while an epoch is still being captured for the last one",
-			File:  "lockstep/connect.go",
-			There: `t.e.awaitCapture() // for this stream`,
-			Wrong: `for t.e.capturing && !mistaken {
-		t.e.awaitCapture()
-	} // for this stream`,
+			Name:    "a stream begins while an epoch is still being captured for the last one",
+			File:    "lockstep/pause.go",
+			There:   `for e.capturing {`,
+			Wrong:   `for e.capturing && (e.twin.stream != nil && e.twin.stream.up || !mistaken) {`,
 			Package: "./lockstep", Run: "^TestCaptureOutlivesTheReplica$",
 		},
 		{

@@ -27,5 +27,10 @@ func mirror() []Mutant {
 			There: `if e.cfg.SlotState != nil {`, Wrong: "if mistaken {\nep.Writes = nil\n}\nif e.cfg.SlotState != nil {",
 			Package: "./tests/pair", Run: "^TestModeChangesKeepTheReplica$",
 		},
+		{
+			Name: "dirty logging ends during the last capture before mirror mode", File: "lockstep/connect.go",
+			There: "t.e.awaitCapture()\n\toff :=", Wrong: "if !mistaken {\nt.e.awaitCapture()\n}\noff :=",
+			Package: "./lockstep", Run: "^TestMirrorModeBeginsDuringACapture$",
+		},
 	}
 }
