@@ -95,6 +95,7 @@ func (f *flight) land(upTo pact.Epoch) {
 	n := 0
 	for ; n < len(f.epochs) && f.epochs[n].Number <= upTo; n++ {
 		f.giveBack(f.epochs[n].capture)
+		checkpoint.Recycle(f.epochs[n].Writes)
 		if p := f.epochs[n].Patches; p != nil {
 			f.spare = append(f.spare, p)
 		}

@@ -1,12 +1,14 @@
 package store
 
 import (
+	"bytes"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // A replica whose disks are slower than the link takes so much of a synchronization, and no more.
@@ -46,4 +48,36 @@ func TestFillIsBounded(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// The buffers of a synchronization are recycled only once they are on the disk.
+func TestQueuedWritesKeepTheirBuffers(t *testing.T) {
+	s := open(t, config(t.TempDir()))
+	defer s.Close()
+	if err := s.BeginResync(5); err != nil {
+		t.Fatal(err)
+	}
+	slow := make(chan struct{})
+	s.w.submit(func() error { <-slow; return nil })
+	const epochs = 4
+	content := func(e int) []byte { return bytes.Repeat([]byte{byte(e + 1)}, platform.ChunkBytes) }
+	for e := range epochs {
+		data := platform.NewChunk(platform.ChunkBytes)
+		copy(data, content(e))
+		r, err := s.Reserve([]checkpoint.DiskWrite{{Offset: int64(e * len(data)), Data: data}}, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Commit(r, 5, pact.Epoch(e+1), true)
+	}
+	close(slow)
+	if err := s.w.do(func() error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, platform.ChunkBytes)
+	for e := range epochs {
+		if _, err := s.Disks()[0].ReadAt(got, int64(e*len(got))); err != nil || !bytes.Equal(got, content(e)) {
+			t.Errorf("the disk lacks the write of epoch %d: %v", e+1, err)
+		}
+	}
 }

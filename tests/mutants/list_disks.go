@@ -213,5 +213,12 @@ func disks() []Mutant {
 			Wrong:   `time.Since(r.since) >= roomPatience && !mistaken {`,
 			Package: "./tests/crash", Run: "^TestReplicaDoesNotWaitForRoomForLong$",
 		},
+		{
+			Name:    "a buffer of a resync is reused before it is on the disk",
+			File:    "replica/store/worker.go",
+			There:   `w.filling += journal.Size(r.writes)`,
+			Wrong:   "w.filling += journal.Size(r.writes)\nif mistaken {\ncheckpoint.Recycle(r.writes)\n}",
+			Package: "./replica/store", Run: "^TestQueuedWritesKeepTheirBuffers$",
+		},
 	}
 }

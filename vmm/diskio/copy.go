@@ -6,11 +6,12 @@ import (
 	"io"
 
 	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 const (
 	// CopyBytes is the most data that a copy reads between two of the guest's batches.
-	CopyBytes = 256 << 10
+	CopyBytes = platform.ChunkBytes
 	copyRange = 4 << 20 // bytes of a hole
 )
 
@@ -89,6 +90,7 @@ func (q *Queue) copyPiece(c *copyJob) {
 	switch {
 	case n == 0:
 	case hole:
+		platform.RecycleChunk(data)
 		c.report(c.offset, n, nil)
 	default:
 		c.report(c.offset, n, data)
@@ -107,7 +109,8 @@ func (q *Queue) zeros(offset, n int64) int64 {
 	if n <= 0 {
 		return 0
 	}
-	buf := make([]byte, min(n, CopyBytes))
+	buf := platform.NewChunk(int(min(n, CopyBytes)))
+	defer platform.RecycleChunk(buf)
 	for at := int64(0); at < n; {
 		piece := buf[:min(n-at, CopyBytes)]
 		if k, _ := q.file.ReadAt(piece, offset+at); k < len(piece) || !blockfile.IsZero(piece) {
@@ -120,7 +123,7 @@ func (q *Queue) zeros(offset, n int64) int64 {
 
 // content reads what Output.DiskWritten may keep.
 func (q *Queue) content(offset, n int64) ([]byte, error) {
-	data := make([]byte, n)
+	data := platform.NewChunk(int(n))
 	k, err := q.file.ReadAt(data, offset)
 	if int64(k) == n {
 		return data, nil
