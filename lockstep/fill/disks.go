@@ -155,14 +155,10 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 	if cap(*buf) < n {
 		*buf = make([]byte, n)
 	}
-	b := (*buf)[:n]
-	if got, err := file.ReadAt(b, r.from); got < n {
-		if err == nil || errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
+	equal, err := c.matches(file, r.from, (*buf)[:n])
+	if err != nil {
 		return false, fmt.Errorf("compare disk %d at %d: %w", disk, r.from, err)
 	}
-	equal := c.zeros > 0 && blockfile.IsZero(b) || c.zeros == 0 && xxh3.Hash128(b).Bytes() == c.sum
 	if d, ok := file.(Fixed); ok && d.Fixed() && !equal {
 		return false, fmt.Errorf("disk %d is read-only, and differs on the replica's host from byte %d on: put the same image on both hosts", disk, r.from)
 	}
@@ -178,6 +174,31 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 		d.todo = append(d.todo, r)
 	}
 	return true, nil
+}
+
+// matches reports whether a disk holds at offset what the replica does. buf has the size of the chunk.
+func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, error) {
+	read := func(b []byte) error {
+		n, err := disk.ReadAt(b, offset)
+		if n == len(b) {
+			return nil
+		}
+		if err == nil || errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	}
+	if c.zeros == 0 {
+		err := read(buf)
+		return err == nil && xxh3.Hash128(buf).Bytes() == c.sum, err
+	}
+	// The first sector mostly decides, so that an initial sync does not read all data twice.
+	head := buf[:min(len(buf), 512)]
+	if err := read(head); err != nil || !blockfile.IsZero(head) {
+		return false, err
+	}
+	err := read(buf)
+	return err == nil && blockfile.IsZero(buf), err
 }
 
 // compared takes n chunks off the front of the list.
