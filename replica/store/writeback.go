@@ -7,7 +7,7 @@ func (w *worker) writeBack(writes []checkpoint.DiskWrite) error {
 	for i := range writes {
 		watched, _ := w.disks[writes[i].Disk].(Watched)
 		if d, ok := watched.file.(*Disk); ok {
-			if err := watched.w.Do(func() error { return d.lost(d.writeback.Wrote(d.File, len(writes[i].Data))) }); err != nil {
+			if err := watched.w.Do(func() error { return d.lost(d.writeback.WroteAt(d.File, writes[i].Offset, len(writes[i].Data))) }); err != nil {
 				return err
 			}
 		}

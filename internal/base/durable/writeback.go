@@ -35,6 +35,7 @@ type Flusher struct {
 	writeback Writeback
 	pending   int
 	fastest   time.Duration // of the flushes so far
+	from, to  int64         // the newest contiguous range of WroteAt that is still cached
 }
 
 // Wrote is like Writeback.Wrote.
@@ -48,8 +49,23 @@ func (w *Flusher) Wrote(f *os.File, n int) error {
 		err = unix.Fdatasync(int(f.Fd()))
 	}
 	took := time.Since(began)
-	*w = Flusher{fastest: min(took, cmp.Or(w.fastest, took))}
+	w.writeback, w.pending, w.fastest = Writeback{}, 0, min(took, cmp.Or(w.fastest, took))
 	return os.NewSyscallError("fdatasync", err)
+}
+
+// WroteAt is like Wrote, and drops sequential writes from the page cache once they are flushed. Otherwise a large copy
+// would evict the data of the host's guests.
+func (w *Flusher) WroteAt(f *os.File, offset int64, n int) error {
+	if offset != w.to {
+		w.from = offset
+	}
+	w.to = offset + int64(n)
+	err := w.Wrote(f, n)
+	if w.pending == 0 && w.to > w.from {
+		_ = unix.Fadvise(int(f.Fd()), w.from, w.to-w.from, unix.FADV_DONTNEED) // only advice
+		w.from = w.to
+	}
+	return err
 }
 
 // flushBytes grows with the latency of a flush, so that hard disks and file servers keep their throughput.
