@@ -8,10 +8,10 @@ import (
 	"io"
 	"math/bits"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 const (
@@ -48,19 +48,18 @@ func seal(b []byte) { binary.LittleEndian.PutUint32(b[8:], sum(b)) }
 func sealed(b []byte) bool { return binary.LittleEndian.Uint32(b[8:]) == sum(b) }
 
 // areaBytes is the size of an area, in whole blocks of 4,096 bytes.
-func (r *Record) areaBytes() int64 {
-	sectors := (len(r.hot) + sectorWords - 1) / sectorWords
+func areaBytes(words int) int64 {
+	sectors := (words + sectorWords - 1) / sectorWords
 	return (int64(sectors)*sector + 4095) &^ 4095
 }
 
 // Bytes is how long the file of such a record is at most.
 func (c Config) Bytes() int64 {
 	r := Record{cfg: c}
-	r.hot = make([]atomic.Uint64, r.lay())
-	return r.areaAt(2)
+	return areasAt + 2*areaBytes(r.lay())
 }
 
-func (r *Record) areaAt(area int) int64 { return areasAt + int64(area)*r.areaBytes() }
+func (r *Record) areaAt(area int) int64 { return areasAt + int64(area)*areaBytes(len(r.hot)) }
 
 func (r *Record) write(b []byte, off int64) error {
 	if _, err := r.f.WriteAt(b, off); err != nil {
@@ -125,17 +124,24 @@ func (r *Record) writeArea(area int, generation uint64, words, old []uint64) err
 
 // writeSectors makes some sectors of a bitmap durable. They are in ascending order.
 func (r *Record) writeSectors(area int, generation uint64, words []uint64, sectors []int) error {
+	return r.writePiece(area, generation, words, 0, sectors)
+}
+
+// writePiece is writeSectors for words that begin with sector first of the bitmap.
+func (r *Record) writePiece(area int, generation uint64, words []uint64, first int, sectors []int) error {
 	if len(sectors) == 0 {
 		return nil
 	}
 	le := binary.LittleEndian
-	b := make([]byte, 0, min(len(sectors), 256)*sector) // of neighbours
+	chunk := platform.NewChunk(min(len(sectors)*sector, platform.ChunkBytes))
+	defer platform.RecycleChunk(chunk)
+	b := chunk[:0:len(chunk)] // of neighbours
 	for k, n := range sectors {
 		b = append(b, make([]byte, sector)...)
 		s := b[len(b)-sector:]
 		le.PutUint64(s[0:], generation)
 		le.PutUint32(s[12:], uint32(n))
-		for i, w := range sectorOf(words, n) {
+		for i, w := range sectorOf(words, n-first) {
 			le.PutUint64(s[areaHeader+8*i:], w)
 		}
 		seal(s)

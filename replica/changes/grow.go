@@ -1,9 +1,19 @@
 package changes
 
 import (
+	"maps"
 	"slices"
-	"sync/atomic"
+
+	"github.com/pollux-ha/pollux/internal/base/courtesy"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
+
+// growSectors is how many sectors of the bitmap Grow handles before it yields to the guest.
+const growSectors = platform.ChunkBytes / sector
+
+// newBitmap leaves room for disks to grow. A large allocation at that time would start the garbage collector on both
+// hosts at once, which clients notice.
+func newBitmap[T any](words int) []T { return make([]T, words, words+words/4) }
 
 // Grow makes room for disks that are larger now, and follows those that come or go at the end; identity is theirs from then on. What is new counts as written: the other copy may not have it yet.
 // The base stays. An error says that the file could neither be written nor be made void: the disks must not grow.
@@ -14,15 +24,103 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	r.spare.Lock()
 	defer r.spare.Unlock()
 	r.blank = nil
-	written, err := r.resize(sizes, identity)
-	if written == nil {
+	if err := r.beginMove(); err != nil {
 		return err
 	}
-	err = r.writeArea(r.area, r.generation+1, written, nil) // large, so writes go on meanwhile
+	giveWay, end := courtesy.Begin()
+	defer end()
+	moving := r.resize(sizes, identity)
+	for from := 0; from < len(r.hot); from += growSectors * sectorWords {
+		r.mu.Lock()
+		r.heatWords(from, min(from+growSectors*sectorWords, len(r.hot)))
+		r.mu.Unlock()
+		giveWay()
+	}
+	if !moving {
+		return nil
+	}
+	return r.endMove(r.rewrite(giveWay))
+}
+
+// beginMove makes the file void, and keeps the base in memory. The bitmaps move within the file, and until they are
+// complete again a loss of power must leave no base.
+func (r *Record) beginMove() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.moving = false; err == nil {
-		err = r.writeArea(r.area, r.generation+1, r.marked, written)
+	base, marked := r.base, r.marked
+	if !r.unclear && base.IsZero() {
+		return nil
+	}
+	r.marked = nil // void would clear it
+	err := r.void(r.why)
+	if r.marked = marked; err == nil && !base.IsZero() {
+		r.base, r.why, r.moving, r.moved = base, "", true, map[int]bool{}
+	}
+	return err
+}
+
+// resize changes the layout in memory, and reports whether there is a base to write. Only this step stops all writes.
+func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
+	r.laying.Lock()
+	defer r.laying.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old, from := r.cfg.Sizes, append(r.first, len(r.marked))
+	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
+	words := r.lay()
+	to := append(slices.Clone(r.first), words)
+	larger := func(bits []uint64) []uint64 {
+		if bits == nil {
+			return nil
+		}
+		more := slices.Grow(bits, max(0, words-len(bits)))[:words]
+		for i, size := range slices.Backward(sizes) { // in place, and disks only move up
+			was, kept := int64(0), 0
+			if i < len(old) {
+				was, kept = old[i], copy(more[to[i]:to[i+1]], bits[from[i]:from[i+1]])
+			}
+			clear(more[to[i]+kept : to[i+1]])
+			if at := to[i] * 64; size > was {
+				set(more, run{from: at + int(was/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
+			}
+		}
+		return more
+	}
+	r.marked, r.fresh = larger(r.marked), larger(r.fresh)
+	r.hot = slices.Grow(r.hot[:0], words)[:words]
+	clear(r.hot)
+	clear(r.moved)
+	r.wishes = nil // whose callers have found their regions named already
+	return r.moving
+}
+
+// rewrite makes the whole bitmap durable in pieces, and holds no lock during I/O.
+func (r *Record) rewrite(giveWay func()) error {
+	piece := make([]uint64, 0, min(len(r.hot), growSectors*sectorWords))
+	for first := 0; first*sectorWords < len(r.hot); first += growSectors {
+		r.mu.Lock()
+		rest := r.marked[first*sectorWords:]
+		piece = append(piece[:0], rest[:min(len(rest), cap(piece))]...)
+		r.mu.Unlock()
+		var sectors []int
+		for n := 0; n*sectorWords < len(piece); n++ {
+			sectors = append(sectors, first+n)
+		}
+		if err := r.writePiece(r.area, r.generation+1, piece, first, sectors); err != nil {
+			return err
+		}
+		giveWay()
+	}
+	return nil
+}
+
+// endMove adds what was marked during rewrite, whose outcome is err, and restores the base in the file.
+func (r *Record) endMove(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	moved := slices.Sorted(maps.Keys(r.moved))
+	if r.moving, r.moved = false, nil; err == nil {
+		err = r.writeSectors(r.area, r.generation+1, r.marked, moved)
 	}
 	if err == nil {
 		r.generation++
@@ -34,56 +132,4 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
 	}
 	return nil
-}
-
-// resize changes the layout in memory. If there is a base, it returns a copy of the bitmap, and the record is moving.
-func (r *Record) resize(sizes []int64, identity [16]byte) ([]uint64, error) {
-	// Everything is allocated before writes have to wait.
-	next := Record{cfg: Config{Sizes: sizes, RegionBytes: r.cfg.RegionBytes}}
-	words := next.lay()
-	buffers, hot := make([]uint64, 3*words), make([]atomic.Uint64, words)
-	clear(buffers) // faults the pages in
-	clear(hot)
-	buffer := func(i int) []uint64 { return buffers[i*words:][:words:words] }
-	r.laying.Lock()
-	defer r.laying.Unlock()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	base, why := r.base, r.why
-	// The bitmaps move within the file. Until they are whole again, a loss of power must leave no base.
-	if r.unclear || !base.IsZero() {
-		marked := r.marked
-		r.marked = nil // void would clear it
-		err := r.void(why)
-		if r.marked = marked; err != nil {
-			return nil, err
-		}
-	}
-	old, first := r.cfg.Sizes, r.first
-	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
-	r.first = next.first
-	r.wishes = nil // whose callers have found their regions named already
-	larger := func(bits, more []uint64) []uint64 {
-		if bits == nil {
-			return nil
-		}
-		for i, size := range sizes {
-			was := int64(0)
-			if i < len(old) {
-				was = old[i]
-				copy(more[r.first[i]:], bits[first[i]:append(first, len(bits))[i+1]])
-			}
-			if at := r.first[i] * 64; size > was {
-				set(more, run{from: at + int(was/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
-			}
-		}
-		return more
-	}
-	r.marked, r.fresh, r.hot = larger(r.marked, buffer(0)), larger(r.fresh, buffer(1)), hot
-	defer r.heat()
-	if base.IsZero() {
-		return nil, nil
-	}
-	r.base, r.why, r.moving = base, "", true
-	return append(buffer(2)[:0], r.marked...), nil
 }

@@ -2,6 +2,9 @@ package changes
 
 import (
 	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 )
@@ -111,4 +114,114 @@ func TestMarkWhileGrowing(t *testing.T) {
 	b.f.lose(rand.New(rand.NewPCG(1, 1)))
 	b.open()
 	b.want(baseA, 1, 3)
+}
+
+// A write to a region that is marked already waits for none of Grow's I/O.
+func TestMarkedRegionsDoNotWaitForGrow(t *testing.T) {
+	b := newBed(t, 1<<40, 8*RegionBytes)
+	b.begin(baseA)
+	b.mark(1, 3*RegionBytes, 1)
+	calls := 0
+	b.f.fail = func() error {
+		if calls++; !b.laying.TryRLock() {
+			t.Errorf("file operation %d blocks all writes", calls)
+			return nil
+		}
+		b.laying.RUnlock()
+		if bit := b.first[1]*64 + 3; !b.isHot(run{from: bit, to: bit}) {
+			t.Errorf("file operation %d blocks a write to a marked region", calls)
+		}
+		return nil
+	}
+	if err := b.Grow([]int64{4 << 40, 8 * RegionBytes}, b.cfg.Identity); err != nil || calls == 0 {
+		t.Fatalf("%d file operations: %v", calls, err)
+	}
+}
+
+// Regions are marked in every phase of Grow, and a loss of power afterwards forgets none.
+func TestConcurrentMarksSurviveGrow(t *testing.T) {
+	const regions = 1 << 14
+	b := newBed(t, 1<<40, regions*RegionBytes)
+	b.Record = Open(&lockedFile{File: b.f}, b.cfg)
+	b.begin(baseA)
+	var grown atomic.Bool
+	var marked []int64
+	var guest sync.WaitGroup
+	guest.Go(func() {
+		for r := int64(1); r < regions && (r == 1 || !grown.Load()); r += 16 { // apart, so that none counts as sequential
+			if err := b.Mark(1, r*RegionBytes, 1); err != nil {
+				t.Error(err)
+			}
+			marked = append(marked, r)
+		}
+	})
+	for size := int64(2); size <= 6; size++ {
+		b.cfg.Sizes = []int64{size << 40, regions * RegionBytes}
+		if err := b.Grow(b.cfg.Sizes, b.cfg.Identity); err != nil {
+			t.Error(err)
+		}
+	}
+	grown.Store(true)
+	guest.Wait()
+	b.f.lose(rand.New(rand.NewPCG(1, 1)))
+	b.open()
+	b.want(baseA, 1, marked...)
+}
+
+type lockedFile struct {
+	File
+	mu sync.Mutex
+}
+
+func (f *lockedFile) WriteAt(p []byte, off int64) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.File.WriteAt(p, off)
+}
+
+func (f *lockedFile) Sync() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.File.Sync()
+}
+
+// The bitmaps move in place while disks grow, come and go. Each disk keeps exactly its regions.
+func TestRandomGrowth(t *testing.T) {
+	for seed := range uint64(20) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		b := newBed(t, 4000*RegionBytes, 100*RegionBytes)
+		b.begin(baseA)
+		b.Begin(baseB)
+		want := make([][]int64, 2)
+		for range 30 {
+			sizes := slices.Clone(b.cfg.Sizes)
+			switch last := len(sizes) - 1; {
+			case rng.IntN(4) == 0 && last > 0:
+				sizes, want = sizes[:last], want[:last]
+			case rng.IntN(4) == 0:
+				sizes, want = append(sizes, 0), append(want, nil)
+			}
+			for disk := range sizes {
+				had := sizes[disk] / RegionBytes
+				if had == 0 || rng.IntN(3) == 0 {
+					sizes[disk] += (1 + rng.Int64N(150)) * RegionBytes
+				}
+				for region := had; region < sizes[disk]/RegionBytes; region++ {
+					want[disk] = append(want[disk], region)
+				}
+			}
+			if b.cfg.Sizes = sizes; b.Grow(sizes, b.cfg.Identity) != nil {
+				t.Fatalf("seed %d: Grow has failed", seed)
+			}
+			for disk := range sizes {
+				b.want(baseA, disk, want[disk]...)
+				b.want(baseB, disk, want[disk]...)
+			}
+		}
+		b.f.lose(rng)
+		b.open()
+		for disk := range want {
+			b.want(baseA, disk, want[disk]...)
+		}
+	}
 }

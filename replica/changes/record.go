@@ -79,7 +79,8 @@ type Record struct {
 	safe       []uint64
 	area       int
 	generation uint64
-	moving     bool // Grow has made the file void, and writes what is marked meanwhile
+	moving     bool         // Grow has made the file void, and writes what is marked meanwhile
+	moved      map[int]bool // the sectors of these marks
 
 	spare sync.Mutex // guards the area that is not in use; taken before the other locks
 	blank []uint64   // what Prepare has written there; nil: nothing
@@ -95,7 +96,7 @@ func Open(f File, cfg Config) *Record {
 	}
 	r := &Record{cfg: cfg, f: f}
 	words := r.lay()
-	r.marked, r.hot = make([]uint64, words), make([]atomic.Uint64, words)
+	r.marked, r.hot = newBitmap[uint64](words), newBitmap[atomic.Uint64](words)
 	err := r.read()
 	if cfg.Doubt != "" && !errors.Is(err, errNone) {
 		err = errors.New(cfg.Doubt)
@@ -191,6 +192,7 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stamp()
+	r.heatWords(w.from/64, w.to/64+1) // Grow may not have got there yet
 	if r.isHot(w) {
 		return nil
 	}
@@ -241,7 +243,13 @@ func (r *Record) addDurably(runs []run) error {
 		}
 		set(r.marked, w)
 	}
-	maps.DeleteFunc(before, func(n int, words []uint64) bool { return r.moving || slices.Equal(words, sectorOf(r.marked, n)) })
+	maps.DeleteFunc(before, func(n int, words []uint64) bool { return slices.Equal(words, sectorOf(r.marked, n)) })
+	if r.moving {
+		for n := range before {
+			r.moved[n] = true
+		}
+		return nil
+	}
 	err := r.writeSectors(r.area, r.generation, r.marked, slices.Sorted(maps.Keys(before)))
 	if err != nil {
 		for n, words := range before {
@@ -320,7 +328,7 @@ func (r *Record) Begin(id checkpoint.BaseID) bool {
 	if r.frozen != "" {
 		return false
 	}
-	r.next, r.fresh = id, make([]uint64, len(r.marked))
+	r.next, r.fresh = id, newBitmap[uint64](len(r.marked))
 	r.heat()
 	return true
 }
