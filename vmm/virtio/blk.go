@@ -82,7 +82,8 @@ type Blk struct {
 	taken    [][blkQueueSize]bool // the same as a set, for each queue
 	full     bool                 // rings were left alone because the Queue was full
 	loading  uint16               // version of the state that is being restored
-	drive    *driveState          // nil: the disk has one medium for good
+	failed   failedWrites
+	drive    *driveState // nil: the disk has one medium for good
 }
 
 // flight names a request in flight.
@@ -175,6 +176,7 @@ func (b *Blk) grow() {
 func (b *Blk) start() {}
 
 func (b *Blk) reset() {
+	b.failed = nil
 	b.abandon()
 	b.forget()
 }

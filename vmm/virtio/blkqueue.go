@@ -135,7 +135,8 @@ func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
 	c := &b.chain
 	feature, segs, most, flags := uint64(blkFeatureWriteZeroes), blkZeroSegs, uint32(blkZeroSectors), uint32(blkUnmap)
 	if op == blkDiscard {
-		feature, segs, most, flags = blkFeatureDiscard, blkDiscardSegs, blkDiscardSectors, 0
+		// Windows' driver takes the limit for a number of logical blocks.
+		feature, segs, most, flags = blkFeatureDiscard, blkDiscardSegs, blkDiscardSectors*(b.logical/sectorSize), 0
 	}
 	n := c.readable - blkHeaderSize
 	switch {
@@ -157,8 +158,10 @@ func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
 		if count > most || sector > b.sectors || uint64(count) > b.sectors-sector {
 			return blkIOErr
 		}
-		if count > 0 {
-			r.Ranges = append(r.Ranges, diskio.Range{Offset: int64(sector * sectorSize), N: int64(count) * sectorSize, Unmap: op == blkDiscard || f&blkUnmap != 0})
+		for count > 0 {
+			piece := min(count, blkDiscardSectors)
+			r.Ranges = append(r.Ranges, diskio.Range{Offset: int64(sector * sectorSize), N: int64(piece) * sectorSize, Unmap: op == blkDiscard || f&blkUnmap != 0})
+			sector, count = sector+uint64(piece), count-piece
 		}
 	}
 	return blkOK
@@ -200,7 +203,7 @@ func (b *Blk) refill() {
 
 // finish puts a request's results where the guest finds them.
 func (b *Blk) finish(r *diskio.Request, a *answer) error {
-	if r.Failed {
+	if b.failed.note(r) || r.Failed {
 		a.status = blkIOErr
 	}
 	n := 0
