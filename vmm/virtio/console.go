@@ -42,6 +42,7 @@ type Console struct {
 	chain   chain
 	ports   [portCount]port
 	spoke   bool
+	uefi    bool // see IgnoreUEFI
 	piece   [consolePiece]byte
 	message [maxControl]byte
 }
@@ -105,7 +106,16 @@ func (c *Console) give(i int, p []byte) int {
 // alone says little, for every Linux kernel loads it. The device lock is held.
 func (c *Console) Spoken() bool {
 	// The used index tells of what was written before a restore.
-	return c.status&statusDriverOK != 0 && (c.spoke || c.queues[consoleTX].done != 0)
+	return c.status&statusDriverOK != 0 && (c.spoke || c.queues[consoleTX].done != 0) && !c.drivenByUEFI()
+}
+
+// IgnoreUEFI drops what UEFI firmware writes here, and leaves its input to the serial port. Newer builds of OVMF use both, so that each line
+// would appear twice. It is part of the machine's configuration.
+func (c *Console) IgnoreUEFI() { c.uefi = true }
+
+// drivenByUEFI recognizes OVMF's driver: it polls, and unlike those of operating systems takes neither MSI-X nor a ring feature.
+func (c *Console) drivenByUEFI() bool {
+	return c.uefi && !c.msix.Enabled() && !c.negotiated(featureEventIdx|featureIndirect)
 }
 
 func (c *Console) start()          {}
@@ -133,8 +143,10 @@ func (c *Console) kick(i int) {
 	case consoleTX:
 		c.serve(i, &c.chain, func(ch *chain) uint32 {
 			c.transmit(ch, func(p []byte) {
-				c.spoke = true
-				c.p.Output().Console(p)
+				if !c.drivenByUEFI() {
+					c.spoke = true
+					c.p.Output().Console(p)
+				}
 			})
 			return 0
 		})
