@@ -306,6 +306,7 @@ func TestTPM(t *testing.T) {
 	s.protected("late", "a")
 	s.pollux(true, "guest switchover late --wait 1m")
 	s.hear("late", "b")
-	s.pollux(true, "guest create secure --firmware uefi --secure-boot --memory 16M --hosts a,b --start")
-	tells("secure", "can't do Secure Boot")
+	if said := s.pollux(false, "guest create secure --firmware uefi --secure-boot --memory 16M --hosts a,b --start"); !strings.Contains(said, "can't do Secure Boot") {
+		t.Errorf("the refusal does not say why: %s", said)
+	}
 }

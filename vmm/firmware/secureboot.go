@@ -6,12 +6,10 @@ import (
 	"embed"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 
-	"github.com/ulikunitz/xz/lzma"
+	"github.com/pollux-ha/pollux/internal/base/ovmf"
 )
 
 // certificates are Microsoft's, from its repository secureboot_objects (PreSignedObjects, commit 06fe58a3), under the licence beside them.
@@ -98,17 +96,7 @@ func (f *Flash) setSecureBoot(on bool) error {
 }
 
 // ErrNoSecureBoot says that a firmware would boot anything, whatever its variables say, or would not run here at all.
-var ErrNoSecureBoot = errors.New("this firmware can't do Secure Boot here")
-
-// OVMF's drivers lie in one compressed section, each under a GUID of its own.
-var (
-	compressedSection = parseGUID("ee4e5898-3914-4259-9d6e-dc7bd79403cf")
-	secureBootDriver  = parseGUID("f0e6a44f-7195-41c3-ac64-54f202cd0a21") // SecureBootConfigDxe
-	smmDriver         = parseGUID("2fa2a6da-11d5-4dc3-999a-749648b03c56") // PiSmmIpl
-)
-
-// maxDrivers bounds that section, and the dictionary of its compression, in bytes. OVMF has about 16 MiB.
-const maxDrivers = 64 << 20
+var ErrNoSecureBoot = ovmf.ErrNoSecureBoot
 
 // bootedSecurely says that the last cold boot had Secure Boot, and has checked the code for it.
 func (f *Flash) bootedSecurely() bool {
@@ -122,30 +110,7 @@ func (i *Image) CheckSecureBoot() error {
 	if i.secure {
 		return nil
 	}
-	drivers, err := unpackDrivers(i.Code)
-	switch {
-	case err != nil:
-		err = fmt.Errorf("its drivers can't be read (%w)", err)
-	case !bytes.Contains(drivers, secureBootDriver[:]):
-		err = errors.New("it was built without")
-	case bytes.Contains(drivers, smmDriver[:]):
-		err = errors.New("it needs system management mode, which guests don't have")
-	default:
-		i.secure = true
-		return nil
-	}
-	return fmt.Errorf("%w: %w. OVMF_CODE_4M.fd of Debian 12's package ovmf can: name such a file under [firmware] in the host's configuration", ErrNoSecureBoot, err)
-}
-
-func unpackDrivers(code []byte) ([]byte, error) {
-	const rest = 4 // of the section's header: where its data begin u16, attributes u16
-	_, section, _ := bytes.Cut(code, compressedSection[:])
-	if len(section) < rest {
-		return nil, errors.New("there are none")
-	}
-	r, err := lzma.ReaderConfig{DictCap: maxDrivers}.NewReader(bytes.NewReader(section[rest:]))
-	if err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.LimitReader(r, maxDrivers))
+	err := ovmf.CheckSecureBoot(i.Code)
+	i.secure = err == nil
+	return err
 }

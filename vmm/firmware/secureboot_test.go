@@ -14,6 +14,12 @@ import (
 	"github.com/ulikunitz/xz/lzma"
 )
 
+var (
+	compressedSection = parseGUID("ee4e5898-3914-4259-9d6e-dc7bd79403cf")
+	secureBootDriver  = parseGUID("f0e6a44f-7195-41c3-ac64-54f202cd0a21")
+	smmDriver         = parseGUID("2fa2a6da-11d5-4dc3-999a-749648b03c56")
+)
+
 // built is firmware with these drivers, and with no variables yet.
 func built(t testing.TB, drivers ...guid) *Image {
 	t.Helper()

@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -42,8 +43,10 @@ type imageAnswer struct {
 	Forbidden string `json:"forbidden,omitempty"`
 	// NoMedium says why the host can't put the medium into the guest's drive.
 	NoMedium string `json:"no_medium,omitempty"`
-	// NoFirmware says why the guest can't get its UEFI firmware there.
+	// NoFirmware says why the guest can't get its firmware there.
 	NoFirmware string `json:"no_firmware,omitempty"`
+	// NoSecureBoot says why that firmware can't enforce the guest's Secure Boot.
+	NoSecureBoot string `json:"no_secure_boot,omitempty"`
 	// Devices are what other hosts that see the block devices under the guest's disks know them by; "": none do, or it is a file.
 	Devices []string `json:"devices,omitempty"`
 }
@@ -65,10 +68,11 @@ func (h *Hosts) imagesHere(q imageQuestion) (imageAnswer, error) {
 	if err := keeper.Forbidden(h.p.Config, q.Guest, q.Spec); err != nil {
 		answer.Forbidden = err.Error()
 	}
-	if q.Spec.Firmware != "" {
-		if err := h.p.Config.Firmware.Missing(); err != nil {
-			answer.NoFirmware = err.Error()
-		}
+	if err := missingFirmware(h.p.Config.Firmware, q.Spec); err != nil {
+		answer.NoFirmware = err.Error()
+	}
+	if err := missingSecureBoot(h.p.Config.Firmware, q.Spec); err != nil {
+		answer.NoSecureBoot = err.Error()
 	}
 	answer.NoMedium = h.missingMediaHere(q.Guest, q.Spec.CDROM)
 	// What an earlier guest of this name has left is no image: it is moved away before the new one starts.
@@ -162,8 +166,8 @@ func (h *Hosts) CheckFirmware(ctx context.Context, a pact.Assignment) error {
 		return nil
 	}
 	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
-	if err == nil && there.NoFirmware != "" { // of a host that does not say, nothing is known
-		return fmt.Errorf("%w: %s would start the guest: %s", refusal.ErrRefused, host, there.NoFirmware)
+	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // of a host that does not say, nothing is known
+		return fmt.Errorf("%w: %s would start the guest: %s", refusal.ErrRefused, host, why)
 	}
 	return nil
 }

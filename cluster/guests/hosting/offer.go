@@ -109,6 +109,9 @@ func Needs(a *pact.Assignment) string {
 	if s.Firmware != "" {
 		text = fmt.Appendf(text, "firmware %v", s.Trust.TPM)
 	}
+	if s.Trust.SecureBoot {
+		text = append(text, " secure boot"...)
+	}
 	if s.UserFiles || slices.ContainsFunc(s.Disks, func(d pact.DiskSpec) bool { return d.ReadOnly }) { // these are the guest's own
 		text = fmt.Appendf(text, "guest %q", a.Guest)
 	}

@@ -157,7 +157,8 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		here.Devices = devicesHere(cfg, q.Guest, q.Spec)
 	}
 	if q.Spec.Firmware != "" && here.Disks[q.Spec.FirmwareIndex()].Bytes == 0 {
-		lacks(cfg.Firmware.Missing())
+		lacks(missingFirmware(cfg.Firmware, q.Spec))
+		lacks(missingSecureBoot(cfg.Firmware, q.Spec))
 	}
 	if q.Spec.Trust.TPM {
 		_, err := link.FindSWTPM(cfg.Firmware.SWTPM)

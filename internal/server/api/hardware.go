@@ -1,9 +1,12 @@
 package api
 
 import (
+	"strings"
+
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 var SetHardware = declare(Declaration{
@@ -19,6 +22,13 @@ var SetHardware = declare(Declaration{
 		c.conflict = overlap.Request{}
 	}
 	_, g.Warnings, err = c.Register.CheckHardware(c.ctx, c.name, q.Hardware)
+	if t := q.Hardware.Trust; err == nil && t != nil { // only a warning: the guest may hold suitable firmware from another host
+		spec := c.before.Spec
+		spec.Trust = *t
+		if err := c.Hosts.CheckSecureBoot(c.ctx, c.name, spec); err != nil {
+			c.warn(strings.TrimPrefix(err.Error(), refusal.ErrRefused.Error()+": "))
+		}
+	}
 	return func() (err error) {
 		g.Warnings, err = c.Register.SetHardware(c.ctx, c.name, q.Hardware, q.Operator)
 		return err

@@ -98,6 +98,10 @@ func (s *Server) checkPlaced(r *http.Request, q *console.CreateRequest) (a pact.
 	if a, warnings, err = s.checkNew(r, q.Name, &q.Spec, q.Start); err != nil {
 		return a, nil, err
 	}
+	// Not in checkNew: a restored guest brings its firmware along.
+	if err := s.d.Guests().Hosts.CheckSecureBoot(r.Context(), q.Name, q.Spec); err != nil {
+		return a, nil, err
+	}
 	if q.Pool != nil {
 		q.Spec.CPU, a.Spec.CPU = wide, wide
 	}
