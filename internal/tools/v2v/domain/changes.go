@@ -15,6 +15,9 @@ const (
 // The import prints these texts, and the manual lists them.
 type Change struct{ What, Windows, Linux string }
 
+// lvmDevices follows each note on disks whose IDs change.
+const lvmDevices = ". LVM in RHEL 9 ignores disks that are not in /etc/lvm/devices/system.devices: remove that file in the source VM, and run `vgimportdevices -a` in the guest"
+
 var (
 	newSystem = Change{
 		What:    "Windows on Pollux",
@@ -37,13 +40,18 @@ var (
 		What: "disk driver",
 		Windows: "the guest has virtio disks. Without the viostor driver, Windows fails to boot (INACCESSIBLE_BOOT_DEVICE). " +
 			"`--virtio-win virtio-win.iso` injects it along with the NIC driver",
-		Linux: "the guest has virtio disks. virtio_blk must be in the initial RAM disk, and /dev/sda becomes /dev/vda: use UUIDs in /etc/fstab",
+		Linux: "the guest has virtio disks. virtio_blk must be in the initial RAM disk, and /dev/sda becomes /dev/vda: use UUIDs in /etc/fstab" + lvmDevices,
 	}
 	nvmeDriver = Change{
 		What: "NVMe disks",
 		Windows: "with `--disk-bus nvme` the guest has NVMe disks. Windows includes the driver, but loads it at boot only if it was needed before " +
 			"(INACCESSIBLE_BOOT_DEVICE). In the source VM, run `sc.exe config stornvme start= boot`, then shut down without rebooting",
-		Linux: "with `--disk-bus nvme` the guest has NVMe disks. nvme must be in the initial RAM disk, and device names change: use UUIDs in /etc/fstab",
+		Linux: "with `--disk-bus nvme` the guest has NVMe disks. nvme must be in the initial RAM disk, and device names change: use UUIDs in /etc/fstab" + lvmDevices,
+	}
+	viostorVersion = Change{
+		What: "viostor version",
+		Windows: "the viostor driver of virtio-win versions after 0.1.271, up to 0.1.294, can return wrong data under load. " +
+			"If the source VM has one of them, replace it",
 	}
 	moreDisks = Change{
 		What: "additional disks",
@@ -89,7 +97,7 @@ const plainScreen = "the guest has a basic screen only if it runs Windows or you
 
 // Changes are all of them, in the order of the manual.
 func Changes() []Change {
-	return []Change{newSystem, biosBoot, bootLoader, diskDriver, nvmeDriver, moreDisks, netDriver, screen, usbDevice, repairMenu, wholeShutdown, activation}
+	return []Change{newSystem, biosBoot, bootLoader, diskDriver, nvmeDriver, viostorVersion, moreDisks, netDriver, screen, usbDevice, repairMenu, wholeShutdown, activation}
 }
 
 // BootAdvice says what becomes of a machine that boots through a BIOS.
@@ -143,7 +151,7 @@ func (d *Domain) tellChanges() {
 	var told []Change
 	switch d.System {
 	case Windows:
-		told = []Change{newSystem, screen, repairMenu, wholeShutdown, activation}
+		told = []Change{newSystem, screen, repairMenu, viostorVersion, wholeShutdown, activation}
 		if len(d.Disks) > 1 {
 			told = append(told, moreDisks)
 		}

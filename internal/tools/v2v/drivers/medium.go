@@ -155,5 +155,5 @@ func (m *Medium) take(ctx context.Context, r release) (taken []string, files map
 		}
 		taken = append(taken, d.name)
 	}
-	return taken, files, nil
+	return taken, files, checkViostor(files)
 }

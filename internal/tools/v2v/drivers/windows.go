@@ -113,6 +113,10 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	if err != nil {
 		return err
 	}
+	var kept []byte
+	if had {
+		kept, _ = v.read(ctx, `Windows\`+withinWindows(image), maxListing) // ntfs-3g can't read what CompactOS has packed
+	}
 	files[firstStart+".cmd"] = script(taken)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := v.write(ctx, `Windows\`+stage+`\`+name, readOnly(files[name])); err != nil {
@@ -130,6 +134,9 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 		}
 	}
 	c.tellDrivers(f.release, taken, had)
+	if had {
+		c.tellKeptViostor(sysBuild(kept))
+	}
 	return nil
 }
 
