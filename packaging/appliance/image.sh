@@ -16,7 +16,7 @@ flock 9
 squash() { mksquashfs "$1" "$2" -comp zstd -Xcompression-level 6 -noappend -quiet -no-progress; }
 
 # Tomorrow there may be updates.
-base=$cache/base-$(date +%F)-$({ echo "${MIRROR:-}"; cat $here/base.sh $here/packages $here/medium/modules.sh; } | sha256sum | cut -c1-12)
+base=$cache/base-$(date +%F)-$({ echo "${MIRROR:-}"; cat $here/base.sh $here/packages $here/ovmf.pref $here/medium/modules.sh; } | sha256sum | cut -c1-12)
 if [ ! -e "$base/done" ]; then
 	rm -rf --one-file-system "$cache"/base-*
 	mkdir -m 700 "$base"

@@ -85,6 +85,9 @@ func disks(devices []device) (all []plan.Disk) {
 				disk.Taken = "contains the answer file"
 			case part.Mountpoint != "":
 				disk.Taken = "is in use"
+			case strings.HasSuffix(part.FSType, "_raid_member") && part.FSType != "linux_raid_member":
+				// Intel VROC and its like leave the mirroring to the system. Installing would wipe the metadata, and mirror nothing.
+				disk.Taken = "is part of a firmware RAID, which is not supported: delete the array in the firmware setup, or use a hardware RAID controller"
 			case part.RO:
 				disk.Taken = "is read-only"
 			}
