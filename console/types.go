@@ -185,6 +185,8 @@ type Guest struct {
 	// Tags and Note are what people have written on it. The tags are sorted, and the note may have several lines.
 	Tags []string `json:"tags,omitempty"`
 	Note string   `json:"note,omitempty"`
+	// Addresses are the IP addresses that it has used since it started or last failed over. The guest can claim any address.
+	Addresses []link.Address `json:"addresses,omitempty"`
 	// Objective is how long it may be unprotected or down in a month; missing where it has none.
 	Objective *Objective `json:"objective,omitempty"`
 	// Pool is the rule within which the cluster chooses its hosts; missing: they are fixed.

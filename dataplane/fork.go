@@ -166,6 +166,9 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i := range c.Nets {
+		c.Nets[i].VLAN = 0 // its taps lead only to the drill's probes, which are untagged
+	}
 	// A fork's TPM is a copy, as its disks are. One that fails must not be taken for the guest's fault.
 	err = new(guestTPM).open(cfg, &c, func(kind audit.Kind, why error) {
 		if kind == audit.Fault {

@@ -76,7 +76,7 @@ func diskConfig(d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
 
 func netConfig(n pact.NetSpec, t virtio.Tap) (vmm.NetConfig, error) {
 	mac, err := net.ParseMAC(n.MAC)
-	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl}, err
+	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.VLAN)}, err
 }
 
 // identity is what the guest's machine says of itself. Both hosts come to the same.

@@ -40,7 +40,7 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot)
+	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderVLANs)
 }
 
 // take handles a message of the daemon's.
@@ -71,6 +71,8 @@ func (p *process) take(m link.Message) {
 		p.orderAhead(m.Order.Ahead)
 	case m.Order != nil && m.Order.Kind == link.OrderAnnounce:
 		p.roles.AnnounceAgain()
+	case m.Order != nil && m.Order.Kind == link.OrderVLANs: // the change is in the Raft log
+		p.setVLANs(m.Order.VLANs)
 	case m.Order != nil && m.Order.Kind == link.OrderBoot: // the failover is in the Raft log
 		p.roles.Side().Step(core.MayBoot{})
 	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
@@ -320,6 +322,7 @@ func (p *process) status() link.Status {
 	s.LogTrouble = logging.Stderr().Trouble()
 	p.tellRoom(&s, fencing.Boot())
 	p.tellLife(&s)
+	p.tellNICs(&s)
 	p.backups.tell(&s)
 	p.exports.tell(&s)
 	p.tellAhead(&s)

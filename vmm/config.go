@@ -165,6 +165,7 @@ type NetConfig struct {
 	USO  bool // segmentation offload for UDP, for which the tap has been opened
 	// SwitchControl lets frames pass that switches act upon, spanning tree's for example.
 	SwitchControl bool
+	VLAN          uint16 // of which the NIC is an access port; 0: frames pass unchanged
 }
 
 // MemoryFault is a page of guest RAM that the hardware can't read any more.

@@ -65,11 +65,12 @@ func (c Config) idle() (warnings []string) {
 // idleProbes finds addresses of [network] for networks that no guest knows by that name.
 func (c Config) idleProbes() (warnings []string) {
 	for _, probe := range slices.Sorted(maps.Keys(c.Network.Probe)) {
-		if _, ok := c.Bridges[probe]; ok {
+		bridge, _, _ := strings.Cut(probe, "/") // without the VLAN
+		if _, ok := c.Bridges[bridge]; ok {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
-			if c.Bridges[name] == probe {
+			if c.Bridges[name] == bridge {
 				warnings = append(warnings, fmt.Sprintf("network.probe.%s: guests know this bridge as %q, by [bridges]: write that name here", probe, name))
 				break
 			}

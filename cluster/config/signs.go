@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 // Network says how a host watches the networks of its guests: the bridges that they use.
@@ -15,7 +17,7 @@ type Network struct {
 	// Patience is how long a network has to be away before guests leave this host for it.
 	Patience Duration `toml:"patience"`
 	// Probe are IPv4 addresses behind the bridges that answer as long as the network works, by the name that guests
-	// use for the bridge. Without one the carrier of the bridge's cables has to do.
+	// use for the bridge, followed by /ID for a VLAN. Without one the carrier of the bridge's cables has to do.
 	Probe map[string]netip.Addr `toml:"probe"`
 }
 
@@ -51,6 +53,10 @@ func (n Network) validate() error {
 		errs = append(errs, fmt.Errorf("network.patience = %q is negative", n.Patience))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Probe)) {
+		var nic pact.NetSpec
+		if err := nic.MoveTo(name); err != nil || nic.Network() != name {
+			errs = append(errs, fmt.Errorf("network.probe.%q: write a VLAN as \"BRIDGE/ID\", such as \"lan/20\", with an ID from 1 to %d", name, pact.MaxVLAN))
+		}
 		if a := n.Probe[name]; !a.Is4() || a.IsUnspecified() || a.IsMulticast() {
 			errs = append(errs, fmt.Errorf("network.probe.%s = %q: specify an IPv4 address in that network that always responds, such as its router's", name, a))
 		}

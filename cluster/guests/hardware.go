@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -47,6 +48,13 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			return with, nil, err
 		}
 	}
+	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n pact.NetSpec) bool { return n.VLAN != 0 }) {
+		tagged := a
+		tagged.Spec = pact.Spec{Hosts: a.Spec.Hosts, Nets: h.AddCards}
+		if err := r.p.Hosts.CheckWarm(ctx, tagged); err != nil { // an old process would plug the NIC in without its VLAN
+			return with, nil, err
+		}
+	}
 	warnings, err = r.p.Hosts.CheckFit(ctx, later, false)
 	return with, warnings, err
 }
@@ -71,7 +79,7 @@ func more(before, s pact.Spec) pact.Spec {
 		}
 	}
 	for i, n := range s.Nets {
-		if i >= len(before.Nets) || n.Bridge != before.Nets[i].Bridge {
+		if i >= len(before.Nets) || n.Network() != before.Nets[i].Network() {
 			m.Nets = s.Nets
 		}
 	}

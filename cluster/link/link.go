@@ -107,6 +107,7 @@ type Order struct {
 	Lacks       string     `json:"lacks,omitempty"`        // why this host can't put the medium into the drive
 	Why         string     `json:"why,omitempty"`          // an export is stopped
 	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order
+	VLANs       []int      `json:"vlans,omitempty"`        // of OrderVLANs
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 

@@ -95,6 +95,10 @@ type Environment struct {
 type Devices struct {
 	// SwitchFrames are those that the guest's network cards have dropped, of cards that did within the last minutes.
 	SwitchFrames []SwitchFrames `json:"switch_frames,omitempty"`
+	// VLANs are those that the process applies, by NIC; nil: no NIC has one.
+	VLANs []int `json:"vlans,omitempty"`
+	// Addresses are the source addresses of the guest's traffic; only of a primary.
+	Addresses []Address `json:"addresses,omitempty"`
 	// Balloon says what of its memory the guest has; only of a primary whose guest has a driver.
 	Balloon *Balloon `json:"balloon,omitempty"`
 	// Traffic is that of the guest's devices; only of a primary. Until level 3: a process may not tell.

@@ -100,7 +100,7 @@ func (l *Monitor) watchNetworks() {
 		for _, p := range l.p.Keepers.Processes() {
 			runs[p.Guest] = true
 		}
-		for _, guest := range l.networks.Look(l.connected(), runs, l.p.Twins.LeadOut()) {
+		for _, guest := range l.networks.Look(l.retag(l.connected()), runs, l.p.Twins.LeadOut()) {
 			l.announce(guest)
 		}
 	}

@@ -40,6 +40,8 @@ type CardChange struct {
 	Card   int    `json:"card"`
 	Bridge string `json:"bridge,omitempty"` // to which it moves
 	Cable  Cable  `json:"cable,omitempty"`
+	// VLAN is the card's new VLAN; 0 removes it.
+	VLAN *int `json:"vlan,omitempty" level:"4"`
 }
 
 // Cable says whether a network card has one.
@@ -137,6 +139,12 @@ func (s *Spec) changeCards(changes []CardChange) (refused string) {
 		if c.Bridge != "" {
 			n.Bridge = c.Bridge
 		}
+		if c.VLAN != nil {
+			if err := CheckVLAN(*c.VLAN); err != nil {
+				return fmt.Sprintf("NIC %d: %v", c.Card, err)
+			}
+			n.VLAN = *c.VLAN
+		}
 		switch c.Cable {
 		case Plugged, Pulled:
 			n.Pulled = c.Cable == Pulled
@@ -177,7 +185,8 @@ func (s Spec) has(h Hardware) bool {
 		}
 	}
 	for _, c := range h.Cards {
-		if c.Card < 0 || c.Card >= len(s.Nets) || c.Bridge != "" && c.Bridge != s.Nets[c.Card].Bridge || c.Cable != "" && (c.Cable == Pulled) != s.Nets[c.Card].Pulled {
+		if c.Card < 0 || c.Card >= len(s.Nets) || c.Bridge != "" && c.Bridge != s.Nets[c.Card].Bridge || c.Cable != "" && (c.Cable == Pulled) != s.Nets[c.Card].Pulled ||
+			c.VLAN != nil && *c.VLAN != s.Nets[c.Card].VLAN {
 			return false
 		}
 	}

@@ -185,6 +185,7 @@ func (s Spec) Validate() error {
 			need(macSyntax.MatchString(n.MAC), "network card %d: mac = %q: write it with colons, like 52:54:00:12:34:56", i, n.MAC)
 		}
 		take(names.Network(n.Bridge), "network card %d: bridge", i)
+		take(CheckVLAN(n.VLAN), "network card %d", i)
 		need(n.Queues >= 0 && n.Queues <= MaxQueues, "network card %d: queues = %d: at most %d pairs", i, n.Queues, MaxQueues)
 		need(n.MTU == 0 || n.MTU >= MinMTU && n.MTU <= MaxMTU, "network card %d: mtu = %d: between %d and %d, or none for 1500", i, n.MTU, MinMTU, MaxMTU)
 		for j, o := range s.Nets[:i] {

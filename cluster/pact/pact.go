@@ -234,6 +234,8 @@ type NetSpec struct {
 	SwitchControl bool `json:"switch_control,omitempty" level:"2"`
 	// Pulled says that the card has no cable.
 	Pulled bool `json:"pulled,omitempty" level:"3"`
+	// VLAN makes the card an access port of that VLAN. 0: frames pass unchanged.
+	VLAN int `json:"vlan,omitempty" level:"4"`
 	Place
 }
 

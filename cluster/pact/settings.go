@@ -93,7 +93,7 @@ func (s Spec) machine() Spec {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
 	}
 	for i := range s.Nets {
-		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug = "", false, false, 0
+		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug, s.Nets[i].VLAN = "", false, false, 0, 0
 	}
 	return s
 }

@@ -138,7 +138,7 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 		add(true, "NIC %d is removed", n)
 	}
 	for i, n := range w.AddCards {
-		add(true, "a new NIC %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Bridge)
+		add(true, "a new NIC %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Network())
 	}
 	add(w.Screen != nil && *w.Screen, "a screen")
 	add(w.Screen != nil && !*w.Screen, "no screen")

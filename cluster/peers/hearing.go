@@ -295,9 +295,9 @@ func hindrances(a pact.Assignment, host HostInfo) (all []health.Reason) {
 // CutOff says by which of its networks a guest would reach nobody on the host.
 func (host HostInfo) CutOff(a pact.Assignment) (all []health.Reason) {
 	for _, n := range a.Spec.Connected() {
-		if i := host.Networks[n.Bridge]; i.State == fencing.Lost {
+		if i := host.Networks[n.Network()]; i.State == fencing.Lost {
 			all = append(all, health.Reason{
-				Code: health.NetworkLost, Host: host.Name, Text: fmt.Sprintf("%s has lost the guest's network %s (%s: %s)", host.Name, n.Bridge, i.Bridge, i.Reason),
+				Code: health.NetworkLost, Host: host.Name, Text: fmt.Sprintf("%s has lost the guest's network %s (%s: %s)", host.Name, n.Network(), i.Bridge, i.Reason),
 				Remedy: "repair the cable, NIC or switch",
 			})
 		}

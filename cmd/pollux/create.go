@@ -47,6 +47,7 @@ Options of --disk, separated by commas:
 Options of --net, separated by commas:
 
   [bridge=]NAME   bridge or network to connect to
+  vlan=ID         VLAN, 1 to 4094: the host tags the guest's traffic and drops that of other VLANs
   mac=MAC         MAC address (default: generated)
   queues=N        queue pairs, up to 16 (default: one per vCPU, up to 4)
   mtu=N           1280 to 65521, at most the bridge's MTU on every host (default: 1500)
@@ -272,7 +273,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 	if first, _, _ := strings.Cut(s, ","); !strings.Contains(first, "=") && !strings.Contains(s, "bridge=") && first != "uso" && first != "switch-control" {
 		s = "bridge=" + s
 	}
-	o, err := options(s, "bridge", "mac", "queues", "mtu", "uso", "switch-control")
+	o, err := options(s, "bridge", "vlan", "mac", "queues", "mtu", "uso", "switch-control")
 	if err != nil {
 		return pact.NetSpec{}, err
 	}
@@ -282,6 +283,14 @@ func parseNet(s string) (pact.NetSpec, error) {
 	n, err := makeNet(o["bridge"], o["mac"])
 	if err != nil {
 		return n, err
+	}
+	if err := n.MoveTo(n.Bridge); err != nil { // BRIDGE/VLAN, as the status shows it
+		return n, err
+	}
+	if vlan, given := o["vlan"]; given {
+		if n.VLAN, err = pact.ParseVLAN(vlan); err != nil {
+			return n, fmt.Errorf("vlan=%s: %w", vlan, err)
+		}
 	}
 	if n.Queues, err = parseQueues(o); err != nil {
 		return n, err

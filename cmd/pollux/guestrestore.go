@@ -44,7 +44,7 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	f.BoolVar(&r.Start, "start", false, "start the guest afterwards")
 	if makes {
 		f.StringSliceVar(&r.Hosts, "hosts", nil, "hosts of a new guest (default: the original's hosts, or the same number of others)")
-		f.StringVar(&r.Bridge, "bridge", "", "bridge for all NICs of a new guest (default: the original's bridges)")
+		f.StringVar(&r.Bridge, "bridge", "", "bridge for all NICs of a new guest, which keep their VLANs unless you write BRIDGE/VLAN or BRIDGE/none (default: the original's bridges)")
 	}
 	if replaces {
 		f.BoolVar(&r.yes, "yes", false, "do not prompt before replacing the guest's current disks")

@@ -15,18 +15,18 @@ import (
 
 // hardwareFlags are what `guest set` takes, as people write it.
 type hardwareFlags struct {
-	memory               string
-	cpus                 int
-	sizes, buses         []string
-	addDisks, addNets    []string
-	bridges, cables      []string
-	dropDisks, dropCards []int
-	clock                clockOption
-	uuid                 uuidOption
-	identity             []string
-	trust                pact.Trust
-	takeBack             bool
-	screen               bool
+	memory                 string
+	cpus                   int
+	sizes, buses           []string
+	addDisks, addNets      []string
+	bridges, cables, vlans []string
+	dropDisks, dropCards   []int
+	clock                  clockOption
+	uuid                   uuidOption
+	identity               []string
+	trust                  pact.Trust
+	takeBack               bool
+	screen                 bool
 }
 
 func (p *program) guestSetCommand() *cobra.Command {
@@ -38,7 +38,7 @@ invalid, nothing is changed. A change that depends on another needs a second com
 hosts last; if a step fails, the error lists what was applied. Unspecified parts of a placement rule are kept. Changes
 take effect as follows:
 
-  immediately   settings, tags, note, --cdrom, --disk-size, --bridge, --cable
+  immediately   settings, tags, note, --cdrom, --disk-size, --bridge, --vlan, --cable
   by hot plug   --add-disk, --add-net, --remove-disk, --remove-net
   at next stop  other hardware, and removal of a device that the guest was created with
   stopped only  --cpu, --os
@@ -76,7 +76,8 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&h.cpus, "cpus", 0, "number of vCPUs (processor cores), 1 to 64")
 	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G for disk0.raw; repeatable")
 	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio or NUMBER=nvme; repeatable")
-	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address: NUMBER=BRIDGE; repeatable")
+	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address and VLAN: NUMBER=BRIDGE; repeatable")
+	f.StringArrayVar(&h.vlans, "vlan", nil, "move a NIC to another VLAN: NUMBER=ID or NUMBER=none; repeatable")
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
 	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
 	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")
@@ -157,7 +158,22 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		if err != nil {
 			return r, err
 		}
-		r.Cards = append(r.Cards, pact.CardChange{Card: n, Bridge: bridge})
+		change := pact.CardChange{Card: n}
+		if change.Bridge, change.VLAN, err = pact.ParseNetwork(bridge); err != nil {
+			return r, usagef("--bridge %s: %w", s, err)
+		}
+		r.Cards = append(r.Cards, change)
+	}
+	for _, s := range h.vlans {
+		n, text, err := numbered("--vlan", s, pact.MaxNets, "0=20")
+		if err != nil {
+			return r, err
+		}
+		id, err := pact.ParseVLAN(text)
+		if err != nil {
+			return r, usagef("--vlan %s: %w", s, err)
+		}
+		r.Cards = append(r.Cards, pact.CardChange{Card: n, VLAN: &id})
 	}
 	for _, s := range h.cables {
 		n, cable, err := numbered("--cable", s, pact.MaxNets, "0=pulled")

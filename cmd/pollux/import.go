@@ -79,7 +79,7 @@ needs neither a daemon nor KVM.`,
 	f := cmd.Flags()
 	configFlag(cmd, &o.path)
 	f.StringSliceVar(&o.hosts, "hosts", nil, "hosts for the guest and its replica; this host comes first (default: both hosts of a pair)")
-	f.StringToStringVar(&o.bridges, "bridge", nil, "map a source network to a bridge: NETWORK=BRIDGE, where NETWORK can also be NETWORK/PORTGROUP, NETWORK/VLAN or a NIC number (default: the bridge of the same name)")
+	f.StringToStringVar(&o.bridges, "bridge", nil, "map a source network to a bridge: NETWORK=BRIDGE[/VLAN], where NETWORK can also be NETWORK/PORTGROUP, NETWORK/VLAN or a NIC number (default: the bridge of the same name)")
 	f.StringToStringVar(&o.macs, "mac", nil, "set a NIC's MAC address: NUMBER=ADDRESS")
 	f.StringToStringVar(&o.images, "image", nil, "set a disk's image file: DISK=FILE, using the disk's name in the description")
 	f.StringVar(&o.machine.Machine, "machine", "", "VM to import if the description contains several")

@@ -252,9 +252,9 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		m.leave(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.Apart, plain.Shell("--bridge", n.Network+"=BRIDGE"))
 		return nil
 	}
-	if n.Part != "" && !part {
-		m.leave(what+": "+n.Network+"/"+n.Part, "a NIC is always in the VLAN of its bridge: create a bridge for this VLAN on each host (for VLAN 20: "+
-			"ip link add link eth0 name eth0.20 type vlan id 20; ip link add br20 type bridge; ip link set eth0.20 master br20), and specify %s", plain.Shell("--bridge", n.Network+"/"+n.Part+"=br20"))
+	name, vlan, err := o.planVLAN(m, what, n, name, part && !alone)
+	if err != nil {
+		return err
 	}
 	if err := o.bridgeHere(name); err != nil {
 		if !o.dryRun && !errors.Is(err, fs.ErrNotExist) {
@@ -273,6 +273,7 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 	if mac == "" {
 		m.leave(what+": MAC address", "the description has none, so the NIC gets a new one; licences, DHCP reservations and firewalls may depend on the old one. Keep it with --mac %d=ADDRESS", number)
 	}
+	nic.VLAN = vlan
 	nic.Queues = min(n.Queues, pact.MaxQueues)
 	if nic.MTU = n.MTU; n.MTU != 0 && (n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU) {
 		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", pact.MinMTU, pact.MaxMTU)
@@ -332,7 +333,7 @@ func (m *move) show(w io.Writer, name string) {
 			if n.MTU != 0 {
 				mtu = strconv.Itoa(n.MTU)
 			}
-			rows = append(rows, []string{n.MAC, mtu, cardName(i), n.Bridge})
+			rows = append(rows, []string{n.MAC, mtu, cardName(i), n.Network()})
 		}
 		table(w, rows)
 	}

@@ -253,7 +253,7 @@ the rest.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringToStringVar(&r.Bridges, "bridge", nil, "map a guest bridge to a local bridge, e.g. lan=br0; required for each bridge")
+	f.StringToStringVar(&r.Bridges, "bridge", nil, "map a guest bridge to a local bridge, e.g. lan=br0, or one VLAN, e.g. lan/20=br0/120; required for each bridge")
 	f.StringSliceVar(&r.Guests, "guest", nil, "fail over only these guests (default: all that the site has not deleted)")
 	f.StringVar(&before, "before", "", "ignore copies received since this time, e.g. 2026-12-24T18:00:00+01:00")
 	f.BoolVar(&yes, "yes", false, "confirm that the site is powered off")

@@ -209,6 +209,13 @@ func guestTable(w io.Writer, guests []console.Guest) {
 		}
 		rows = append(rows, []string{g.Name, g.State, g.Primary, g.Replica, fmt.Sprint(g.Term), epoch, wire, g.Detail})
 	}
+	if slices.ContainsFunc(guests, func(g console.Guest) bool { return len(g.Addresses) > 0 }) {
+		last := len(rows[0]) - 1
+		rows[0] = slices.Insert(rows[0], last, "IP")
+		for i, g := range guests {
+			rows[i+1] = slices.Insert(rows[i+1], last, g.IPSummary())
+		}
+	}
 	if slices.ContainsFunc(guests, func(g console.Guest) bool { return len(g.Tags) > 0 }) {
 		last := len(rows[0]) - 1 // which is a sentence
 		rows[0] = slices.Insert(rows[0], last, "TAGS")
@@ -263,6 +270,9 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	}
 	fmt.Fprintf(w, "  %d vCPUs, %s memory, %d disks, %d NICs, %s\n",
 		g.Spec.CPUs, bytesText(g.Spec.MemoryBytes), len(g.Spec.Disks), len(g.Spec.Nets), from)
+	for i, n := range g.Spec.Nets {
+		fmt.Fprintln(w, " ", plain.Text(describeNIC(i, n, g.IPs(i))))
+	}
 	if c := g.CPU; c != nil {
 		fmt.Fprintln(w, " ", describeCPU(c))
 	}

@@ -28,22 +28,30 @@ type Probe struct {
 	// near and far are the MAC addresses between which the probe sends frames to itself.
 	near, far net.HardwareAddr
 	vlans     bool // the bridge tells VLANs apart
+	vlan      int  // with which the probe tags its frames; 0: none
 
 	mu    sync.Mutex                      // one conversation at a time
 	known map[netip.Addr]net.HardwareAddr // MAC addresses of machines that have answered
 }
 
 // OpenProbe puts a port on a bridge. The bridge keeps its address and its MTU.
-func OpenProbe(bridge netlink.Link) (*Probe, error) {
+func OpenProbe(bridge netlink.Link) (*Probe, error) { return OpenVLANProbe(bridge, 0) }
+
+// OpenVLANProbe is OpenProbe for one VLAN of the bridge; 0 means untagged.
+func OpenVLANProbe(bridge netlink.Link, vlan int) (*Probe, error) {
 	on := bridge.Attrs()
+	name := fmt.Sprintf("%s%d", ProbePrefix, on.Index)
+	if vlan != 0 {
+		name = fmt.Sprintf("%s%xv%x", ProbePrefix, on.Index, vlan) // at most 15 characters
+	}
 	tap := &netlink.Tuntap{
-		LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprintf("%s%d", ProbePrefix, on.Index)},
+		LinkAttrs: netlink.LinkAttrs{Name: name},
 		Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true,
 	}
 	if err := netlink.LinkAdd(tap); err != nil {
 		return nil, fmt.Errorf("create a port for %s: %w", on.Name, err)
 	}
-	p := &Probe{link: tap, tap: tap.Fds[0], known: map[netip.Addr]net.HardwareAddr{}}
+	p := &Probe{link: tap, tap: tap.Fds[0], vlan: vlan, known: map[netip.Addr]net.HardwareAddr{}}
 	var own net.HardwareAddr
 	for _, mac := range []*net.HardwareAddr{&own, &p.near, &p.far} {
 		*mac = make(net.HardwareAddr, 6)
@@ -84,7 +92,11 @@ func (p *Probe) join(bridge netlink.Link, own net.HardwareAddr) error {
 	if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return err
 	}
-	if b, ok := bridge.(*netlink.Bridge); ok && b.VlanFiltering != nil && *b.VlanFiltering {
+	if p.vlan != 0 {
+		if err := SetPortVLAN(p.link, bridge, p.vlan); err != nil {
+			return err
+		}
+	} else if FiltersVLANs(bridge) {
 		// It needs some VLAN, and is the only one that its frames reach.
 		p.vlans = true
 		if err := netlink.BridgeVlanAdd(p.link, 1, true, true, false, true); err != nil {
@@ -122,6 +134,10 @@ func (p *Probe) Close() error { return p.tap.Close() }
 func (p *Probe) Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (answered, alone bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.vlan != 0 {
+		answered, err = p.askInVLAN(whose, within)
+		return answered, false, err
+	}
 	for range 3 { // another machine may take the address over meanwhile
 		before := p.known[whose]
 		if before != nil {
@@ -168,7 +184,7 @@ func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, e
 	rand.Read(mark)
 	away := []Traffic{ARP, IPv4, IPv6}
 	for _, kind := range away {
-		if _, err := p.tap.Write(frame(kind, p.near, p.far, from, to, mark)); err != nil {
+		if _, err := p.tap.Write(p.tagged(frame(kind, p.near, p.far, from, to, mark))); err != nil {
 			return nil, fmt.Errorf("send over %s: %w", p.link.Attrs().Name, err)
 		}
 	}
@@ -190,8 +206,9 @@ func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, e
 		if err != nil {
 			return nil, fmt.Errorf("receive from %s: %w", p.link.Attrs().Name, err)
 		}
+		got := p.untagged(b[:n])
 		for i, kind := range away {
-			if n >= 14 && binary.BigEndian.Uint16(b[12:]) == etherType[kind] && bytes.HasSuffix(b[:n], mark) {
+			if len(got) >= 14 && binary.BigEndian.Uint16(got[12:]) == etherType[kind] && bytes.HasSuffix(got, mark) {
 				away = append(away[:i:i], away[i+1:]...)
 				break
 			}

@@ -97,6 +97,8 @@ type NetConfig struct {
 	USO bool
 	// SwitchControl lets the guest speak to switches as one of them: its spanning-tree frames and the like are not dropped.
 	SwitchControl bool
+	// VLAN makes the NIC an access port; 0: frames pass unchanged.
+	VLAN uint16
 }
 
 // Net is a virtio NIC on a tap. It reads the tap only while it is active, its driver is ready and
@@ -132,6 +134,9 @@ type Net struct {
 	refusedLast   atomic.Pointer[string] // protocol of the last one
 
 	received, sent atomic.Uint64 // bytes of Ethernet frames
+
+	vlan      atomic.Uint32
+	addresses addressTable
 
 	fed          bool // frames come from Feed, and the tap is left alone
 	parking      bool // the guest stands still and will go on
@@ -180,6 +185,7 @@ func NewNet(p platform.Platform, h *pci.Host, c NetConfig) (*Net, error) {
 		pairs: make([]netPair, len(files)), rx: make([]byte, platform.MaxFrameBytes), tx: make([]byte, platform.MaxFrameBytes)}
 	n.setMAC(n.permanent)
 	n.SetSwitchControl(c.SwitchControl)
+	n.SetVLAN(c.VLAN)
 	n.plugged.Store(1)
 	for i, f := range files {
 		var err error
@@ -291,6 +297,7 @@ func (n *Net) Emit(frame []byte) error {
 	if n.refuses(frame) { // held by a host whose program let it pass
 		return nil
 	}
+	n.learnAddress(frame)
 	pair := int(h.buffers)
 	if pair >= int(n.plugged.Load()) {
 		pair = 0
@@ -311,7 +318,7 @@ func (n *Net) write(pair int, frame []byte) error {
 	var werr error
 	err := n.pairs[pair].file.Control(func(fd uintptr) {
 		for {
-			if _, werr = unix.Write(int(fd), frame); werr != unix.EINTR {
+			if werr = n.writeFrame(int(fd), frame); werr != unix.EINTR {
 				return
 			}
 		}
@@ -378,6 +385,7 @@ func (n *Net) kick(i int) {
 func (n *Net) reset() {
 	n.offloads, n.used, n.announce, n.moved = 0, 1, false, false
 	n.setMAC(n.permanent)
+	n.addresses.forget()
 	n.forgetParked()
 	n.updatePolling()
 }

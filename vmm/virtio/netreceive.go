@@ -100,19 +100,22 @@ func (n *Net) readTap(i int) (frame []byte, err error) {
 
 // take makes a frame from the tap one that the guest may have: its header gets the form that headers have
 // outside of the guest, and the number of the pair. Frames that were on their way when the driver changed
-// its mind about offloads are lost.
-func (n *Net) take(i int, frame []byte) bool {
+// its mind about offloads are lost, and so are those of other VLANs. It returns nil for them.
+func (n *Net) take(i int, frame []byte) []byte {
+	if id := n.VLAN(); id != 0 {
+		frame = untag(frame, id)
+	}
 	if len(frame) < netHeaderSize+frameMin {
-		return false
+		return nil
 	}
 	h := parseHeader(frame)
 	h.buffers = uint16(i)
 	if h.tidy(frame, 1) != nil || h.needs(false)&^n.offloads != 0 {
-		return false
+		return nil
 	}
 	h.finishChecksum(frame)
 	h.put(frame)
-	return true
+	return frame
 }
 
 // drainStale drops what came before anybody was there to have it.
@@ -154,7 +157,7 @@ func (n *Net) receive(i int) {
 		if frame == nil {
 			break
 		}
-		if !n.take(i, frame) {
+		if frame = n.take(i, frame); frame == nil {
 			continue
 		}
 		var ok, later bool
@@ -210,7 +213,7 @@ func (n *Net) park(i int) {
 		if frame == nil {
 			break
 		}
-		if !n.take(i, frame) {
+		if frame = n.take(i, frame); frame == nil {
 			continue
 		}
 		n.keep(p, frame, true)

@@ -100,6 +100,9 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 		if len(a.Spec.Disks) > 0 && there.Fixed != "" {
 			never = append(never, there.Fixed)
 		}
+		if there.NoVLANs && a.Spec.VLANs() != nil {
+			never = append(never, "the guest's process there runs an earlier version without VLANs: upgrade it with `pollux guest renew`")
+		}
 		if len(never) > 0 {
 			return fmt.Errorf("%w: %s: %s", refusal.ErrRefused, p.Host, strings.Join(never, "; "))
 		}

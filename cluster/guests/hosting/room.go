@@ -38,6 +38,8 @@ type room struct {
 	Large []string `json:"large,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
+	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
+	NoVLANs bool `json:"no_vlans,omitempty"`
 	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
 	Plugging *link.Plugging `json:"plugging,omitempty"`
 	NoPlugs  bool           `json:"no_plugs,omitempty"`
@@ -116,6 +118,9 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		}
 	}
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
+	for _, p := range h.p.Keepers.Processes() {
+		here.NoVLANs = here.NoVLANs || p.Guest == q.Guest && p.Ready() && !p.Follows(link.OrderVLANs)
+	}
 	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
 	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
 	memory := watch.ReadMemory("/proc").Without(h.p.Keepers.ReservedMemory(q.Guest))

@@ -201,7 +201,9 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 			s.Nets[i].MAC = mac.New().String()
 		}
 		if n.Bridge != "" {
-			s.Nets[i].Bridge = n.Bridge
+			if err := s.Nets[i].MoveTo(n.Bridge); err != nil {
+				return s, err
+			}
 		}
 	}
 	return s, nil

@@ -98,12 +98,14 @@ func prepareTap(name, bridge string, n pact.NetSpec, queues int) error {
 		return setUp(tap) // what the guest sends gets lost. One that is off would be a broken card
 	}
 	if tap.Attrs().MasterIndex != br.Attrs().Index {
-		return Join(tap, br, n.MAC)
+		err = Join(tap, br, n.MAC)
+	} else if err = YieldAddress(tap, br, n.MAC); err == nil {
+		err = setUp(tap)
 	}
-	if err := YieldAddress(tap, br, n.MAC); err != nil {
+	if err != nil {
 		return err
 	}
-	return setUp(tap)
+	return FitVLAN(tap, br, n.VLAN)
 }
 
 // FitMTU gives a tap the MTU of the other ports of its bridge. A bridge whose MTU nobody has set takes the least of its ports', and a

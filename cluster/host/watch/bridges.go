@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
@@ -26,28 +29,49 @@ type (
 	states = map[int]uplink.State
 )
 
-// bridges tests whether frames of guests leave the host. It has a port of its own on each bridge that leads out.
+// segment is a VLAN of a bridge, or its untagged traffic.
+type segment struct {
+	bridge   int // interface index
+	vlan     int
+	filtered bool // the bridge filters VLANs; a probe is made anew when that changes
+}
+
+// bridges tests whether frames of guests leave the host. It has a port of its own on each segment that leads out.
 type bridges struct {
 	cfg    *config.Config
 	clock  fencing.Clock
-	probes map[int]*uplink.Probe // by the bridge's interface index
+	probes map[segment]*uplink.Probe
 
 	mu  sync.Mutex // never held while the kernel is asked
 	are *diagnosis.Networks
 }
 
-// look tests the networks with these names. Its results are those of diagnosis.Networks.Take.
+// look tests the networks with these names (pact.NetSpec.Network). Its results are those of diagnosis.Networks.Take.
 func (b *bridges) look(links links, states states, names []string, elsewhere map[string]string) (changed map[string]diagnosis.Network, back []string, err error) {
 	sights := make([]diagnosis.NetworkSight, len(names))
 	found := make([]uplink.Bridge, len(names))
-	kept := map[int]bool{}
+	segments := make([]segment, len(names))
+	kept := map[segment]bool{}
+	members := sync.OnceValues(netlink.BridgeVlanList)
 	var errs []error
 	for i, name := range names {
-		found[i] = uplink.Find(links, b.cfg.Bridge(name))
-		sights[i] = diagnosis.NetworkSight{Bridge: b.cfg.Bridge(name), Cabled: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].Cut(), found[i].Waits(states)), Sure: true}
+		var nic pact.NetSpec
+		errs = append(errs, nic.MoveTo(name))
+		found[i] = uplink.Find(links, b.cfg.Bridge(nic.Bridge))
+		sights[i] = diagnosis.NetworkSight{Bridge: b.cfg.Bridge(nic.Bridge), Cabled: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].Cut(), found[i].Waits(states)), Sure: true}
+		if sights[i].Reason == "" && nic.VLAN != 0 {
+			var vlans map[int32][]*nl.BridgeVlanInfo
+			var err error
+			if uplink.FiltersVLANs(found[i].Link) {
+				vlans, err = members()
+			}
+			if errs = append(errs, err); err == nil {
+				sights[i].Reason = found[i].BlocksVLAN(links, vlans, nic.VLAN)
+			}
+		}
 		if sights[i].Reason == "" {
-			kept[found[i].Link.Attrs().Index] = true
-			errs = append(errs, b.fit(links, found[i].Link))
+			segments[i] = segment{found[i].Link.Attrs().Index, nic.VLAN, uplink.FiltersVLANs(found[i].Link)}
+			kept[segments[i]] = true
 		}
 	}
 	for index, p := range b.probes {
@@ -56,10 +80,15 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 			delete(b.probes, index)
 		}
 	}
+	for i := range names {
+		if sights[i].Reason == "" {
+			errs = append(errs, b.fit(links, found[i].Link, segments[i]))
+		}
+	}
 	var wg sync.WaitGroup
 	for i, name := range names {
 		if sights[i].Reason == "" {
-			wg.Go(func() { b.try(found[i].Link, states, b.cfg.Network.Probe[name]).tell(&sights[i]) })
+			wg.Go(func() { b.try(found[i].Link, segments[i], states, b.cfg.Network.Probe[name]).tell(&sights[i]) })
 		}
 	}
 	wg.Wait()
@@ -87,24 +116,24 @@ func (b *bridges) info() map[string]diagnosis.Network {
 }
 
 // fit puts a probe on a bridge that has none, and gives it the MTU of the other ports.
-func (b *bridges) fit(links links, bridge netlink.Link) error {
+func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
 	index := bridge.Attrs().Index
-	p := b.probes[index]
+	p := b.probes[s]
 	if p != nil && !slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == p.Index() && l.Attrs().MasterIndex == index }) {
 		p.Close() // somebody has taken the probe off the bridge, or deleted it
 		p = nil
 	}
 	if p == nil {
-		delete(b.probes, index)
+		delete(b.probes, s)
 		var err error
-		if p, err = uplink.OpenProbe(bridge); err != nil {
+		if p, err = uplink.OpenVLANProbe(bridge, s.vlan); err != nil {
 			return err
 		}
-		b.probes[index] = p
+		b.probes[s] = p
 	}
 	mtu := 0
 	for _, l := range links {
-		if a := l.Attrs(); a.MasterIndex == index && a.Index != p.Index() && (mtu == 0 || a.MTU < mtu) {
+		if a := l.Attrs(); a.MasterIndex == index && !strings.HasPrefix(a.Name, uplink.ProbePrefix) && (mtu == 0 || a.MTU < mtu) {
 			mtu = a.MTU
 		}
 	}
@@ -122,9 +151,9 @@ type trial struct {
 }
 
 // try sends test frames over a bridge. whose is the address that should answer, if there is one.
-func (b *bridges) try(bridge netlink.Link, states states, whose netip.Addr) (t trial) {
+func (b *bridges) try(bridge netlink.Link, s segment, states states, whose netip.Addr) (t trial) {
 	t.whose = whose
-	p := b.probes[bridge.Attrs().Index]
+	p := b.probes[s]
 	tried := false // the port may be new and still waiting for the spanning tree
 	if p != nil && states[p.Index()] == uplink.Forwarding {
 		from, to := uplink.Strangers(bridge, whose)
@@ -138,6 +167,8 @@ func (b *bridges) try(bridge netlink.Link, states states, whose netip.Addr) (t t
 	case !whose.IsValid() || t.cutsOff():
 	case tried:
 		t.answers, t.alone, t.err = p.Ask(bridge, whose, answerWithin)
+	case s.vlan != 0:
+		t.whose = netip.Addr{} // only the probe reaches the VLAN
 	default:
 		t.answers, t.err = uplink.Ask(bridge, whose, answerWithin)
 	}

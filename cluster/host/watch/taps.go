@@ -71,11 +71,11 @@ func (t *guestTaps) look(links links, states states, guests []pact.Assignment, r
 			if !runs[a.Guest] && (tap == nil || tap.Attrs().MasterIndex == 0) {
 				continue // the keeper prepares the tap when it starts a process
 			}
-			s := diagnosis.CardSight{Guest: a.Guest, Network: nic.Bridge, Bridge: bridgeName}
+			s := diagnosis.CardSight{Guest: a.Guest, Network: nic.Network(), Bridge: bridgeName}
 			k, known := t.seen[name]
 			ordered := known && (k.pulled || k.bridge != bridgeName)
-			if k.bridge != bridgeName {
-				k.vlans = nil // they were the other bridge's
+			if k.bridge != bridgeName || nic.VLAN != 0 || tap != nil && taps.HasVLAN(tap) {
+				k.vlans = nil // they were the other bridge's, or were not set by hand
 			}
 			if k.bridge, k.pulled = bridgeName, nic.Pulled; nic.Pulled {
 				if seen[name] = k; tap != nil {
@@ -114,14 +114,18 @@ func (t *guestTaps) look(links links, states states, guests []pact.Assignment, r
 				if runs[a.Guest] {
 					s.Reason, s.Passes = silence(tap, bridge, name, bridgeName, nic.MTU, states)
 				}
-				if s.Reason == "" && tellsVLANsApart(bridge) {
+				if s.Reason == "" && uplink.FiltersVLANs(bridge) {
 					if vlans == nil {
 						var err error
 						if vlans, err = netlink.BridgeVlanList(); err != nil {
 							return nil, nil, fmt.Errorf("list the VLANs of %s: %w", bridgeName, err)
 						}
 					}
-					if k.vlans = vlans[int32(tap.Attrs().Index)]; len(k.vlans) == 0 { // a new port has one, unless the bridge is configured otherwise
+					if in := vlans[int32(tap.Attrs().Index)]; nic.VLAN != 0 || taps.HasVLAN(tap) {
+						if nic.VLAN == 0 || len(in) != 1 || int(in[0].Vid) != nic.VLAN || in[0].EngressUntag() {
+							errs = append(errs, taps.FitVLAN(tap, bridge, nic.VLAN))
+						}
+					} else if k.vlans = in; len(k.vlans) == 0 { // a new port has one, unless the bridge is configured otherwise
 						s.Reason = fmt.Sprintf("%s filters VLANs, and the guest's tap %s is in none: `bridge vlan add dev %s vid NUMBER pvid untagged`", bridgeName, name, plain.Shell(name))
 					}
 				}
@@ -174,19 +178,14 @@ func silence(tap, bridge netlink.Link, name, bridgeName string, mtu int, states 
 	return "", false // a disabled port has no carrier, because the guest's process is starting or ending
 }
 
-func tellsVLANsApart(bridge netlink.Link) bool {
-	b, ok := bridge.(*netlink.Bridge)
-	return ok && b.VlanFiltering != nil && *b.VlanFiltering
-}
-
 // join puts a card's tap on its bridge, into the VLANs in which it was there.
 func join(tap, bridge netlink.Link, links links, nic pact.NetSpec, vlans []*nl.BridgeVlanInfo) error {
-	return errors.Join(taps.FitMTU(tap, bridge, links, nic.MTU), taps.Join(tap, bridge, nic.MAC), joinVLANs(tap, bridge, vlans))
+	return errors.Join(taps.FitMTU(tap, bridge, links, nic.MTU), taps.Join(tap, bridge, nic.MAC), taps.FitVLAN(tap, bridge, nic.VLAN), joinVLANs(tap, bridge, vlans))
 }
 
 // joinVLANs puts a tap into its former VLANs, in place of the one in which a bridge puts new ports.
 func joinVLANs(tap, bridge netlink.Link, vlans []*nl.BridgeVlanInfo) error {
-	if !tellsVLANsApart(bridge) || len(vlans) == 0 {
+	if !uplink.FiltersVLANs(bridge) || len(vlans) == 0 {
 		return nil
 	}
 	all, err := netlink.BridgeVlanList()

@@ -37,7 +37,7 @@ func NewNetworks(cfg *config.Config, log *zap.Logger, events *records.Recorder) 
 	patience := cfg.Network.Patience.D()
 	return &Networks{
 		cfg: cfg, log: log, records: events,
-		bridges: bridges{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewNetworks(patience), probes: map[int]*uplink.Probe{}},
+		bridges: bridges{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewNetworks(patience), probes: map[segment]*uplink.Probe{}},
 		taps:    guestTaps{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewCards(patience), held: map[string]held{}, seen: map[string]guestTap{}},
 	}
 }
@@ -61,7 +61,7 @@ func (w *Networks) Look(guests []pact.Assignment, runs map[string]bool, elsewher
 			err = errors.Join(err, err2)
 		}
 		for _, a := range guests {
-			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool { return slices.Contains(back, n.Bridge) }) {
+			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool { return slices.Contains(back, n.Network()) }) {
 				announce = append(announce, a.Guest)
 			}
 		}
@@ -88,8 +88,8 @@ func (w *Networks) lookAtBridges(links links, states states, guests []pact.Assig
 	var names []string
 	for _, a := range guests {
 		for _, nic := range a.Spec.Connected() {
-			if !slices.Contains(names, nic.Bridge) {
-				names = append(names, nic.Bridge)
+			if !slices.Contains(names, nic.Network()) {
+				names = append(names, nic.Network())
 			}
 		}
 	}

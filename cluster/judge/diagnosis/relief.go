@@ -74,12 +74,12 @@ func betterOff(nets []pact.NetSpec, here, there Condition) string {
 	}
 	why := ""
 	for _, n := range nets {
-		is, would := here.Networks[n.Bridge], there.Networks[n.Bridge]
+		is, would := here.Networks[n.Network()], there.Networks[n.Network()]
 		switch {
 		case rank(would.State) < rank(is.State):
 			return ""
 		case is.State == fencing.Lost && would.State == fencing.Works && why == "":
-			why = fmt.Sprintf("the network %s is down here (%s: %s) and up there", n.Bridge, is.Bridge, is.Reason)
+			why = fmt.Sprintf("the network %s is down here (%s: %s) and up there", n.Network(), is.Bridge, is.Reason)
 		}
 	}
 	switch {
@@ -156,7 +156,7 @@ func roomier(a pact.Assignment, here, there Condition) string {
 		return ""
 	}
 	for _, n := range a.Spec.Connected() {
-		if rank(there.Networks[n.Bridge].State) < rank(here.Networks[n.Bridge].State) {
+		if rank(there.Networks[n.Network()].State) < rank(here.Networks[n.Network()].State) {
 			return ""
 		}
 	}

@@ -166,8 +166,16 @@ func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from 
 		return p, nil, errors.New("a guest with this name already exists here, and is left unchanged")
 	}
 	for i, n := range p.Spec.Nets {
-		if p.Spec.Nets[i].Bridge = q.Bridges[n.Bridge]; q.Bridges[n.Bridge] == "" {
-			return p, nil, fmt.Errorf("map its bridge %s to a local bridge", plain.Shell(n.Bridge))
+		switch nic := &p.Spec.Nets[i]; {
+		case q.Bridges[n.Network()] != "":
+			err = nic.MoveToMapped(q.Bridges[n.Network()])
+		case q.Bridges[n.Bridge] != "":
+			err = nic.MoveTo(q.Bridges[n.Bridge])
+		default:
+			err = fmt.Errorf("map its bridge %s to a local bridge", plain.Shell(n.Bridge))
+		}
+		if err != nil {
+			return p, nil, err
 		}
 	}
 	p.Spec.UserFiles = true // another site has named them

@@ -68,6 +68,9 @@ func asGuest(p *picture.Guest) console.Guest {
 		g.OldCopies = append(g.OldCopies, console.OldCopy(o))
 	}
 	for _, o := range p.Processes {
+		if a.Runs() && o.Party == a.Primary && o.Status != nil {
+			g.Addresses = o.Status.ValidAddresses(len(a.Spec.Nets))
+		}
 		g.Processes = append(g.Processes, console.Process{
 			Host: o.Host, Incarnation: fmt.Sprintf("%016x", uint64(o.Party.Incarnation)), PID: o.PID, Address: o.Address, Status: o.Status, Outdated: o.Outdated,
 		})

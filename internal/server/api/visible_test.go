@@ -103,6 +103,7 @@ var seen = map[string]string{
 		link.Environment: Confinement LogTrouble NoRoom
 		link.Operations: AheadFull
 		link.SwitchFrames: Protocol
+		link.Address: Address
 		pact.Assignment: Desired Guest Halted Mode
 		pact.CardChange: Bridge Cable
 		pact.CDROM: Bus Medium

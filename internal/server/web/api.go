@@ -6,6 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	judge "github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
@@ -76,20 +77,24 @@ type member struct {
 }
 
 type guest struct {
-	Name    string   `json:"name"`
-	Desired string   `json:"desired"`
-	Primary string   `json:"primary"`
-	Replica string   `json:"replica"`
-	State   string   `json:"state"`
-	Detail  string   `json:"detail"`
-	Tags    []string `json:"tags"`
-	Reasons []reason `json:"reasons"`
-	Backups struct {
+	Name      string         `json:"name"`
+	Desired   string         `json:"desired"`
+	Primary   string         `json:"primary"`
+	Replica   string         `json:"replica"`
+	State     string         `json:"state"`
+	Detail    string         `json:"detail"`
+	Tags      []string       `json:"tags"`
+	Reasons   []reason       `json:"reasons"`
+	Addresses []link.Address `json:"addresses"`
+	Backups   struct {
 		Plan struct {
 			Host string `json:"host"`
 		} `json:"plan"`
 	} `json:"backups"`
 }
+
+// IPSummary is the guest's address in lists.
+func (g guest) IPSummary() string { return console.Guest{Addresses: g.Addresses}.IPSummary() }
 
 // Down says that nobody runs the guest: Primary is where it ran last.
 func (g guest) Down() bool { return health.IsDown(g.State) }

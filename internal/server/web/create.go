@@ -63,9 +63,11 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 	disks.Inputs = append(disks.Inputs, input{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "virtio"}, {string(pact.BusNVMe), "NVMe (Windows needs no extra driver)"}}})
 	nets := group{Title: "Network", More: "network card", Told: "The guest keeps its addresses after a failover, so both hosts need the network."}
 	macs := values(q, "mac", len(values(q, "net", 1)))
+	vlans := values(q, "vlan", len(macs))
 	for i, net := range values(q, "net", 1) {
 		nets.Inputs = append(nets.Inputs,
 			input{Name: "net", ID: numbered("net", i), Label: fmt.Sprintf("NIC %d network", i), Value: net, Options: s.networkOptions(net)},
+			vlanInput(i, vlans[i]),
 			input{Name: "mac", ID: numbered("mac", i), Label: "MAC address", Value: macs[i], Help: "Empty: generated"})
 	}
 	f := sheet{Button: "Create guest", Back: "/guests", Groups: []group{
@@ -174,6 +176,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	}
 	wrong.add("bus", pact.Bus(q.Get("bus")).CheckDisk())
 	macs := values(q, "mac", len(q["net"]))
+	vlans := values(q, "vlan", len(macs))
 	for i, net := range q["net"] {
 		if net = strings.TrimSpace(net); net == "" {
 			continue
@@ -181,7 +184,9 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 		wrong.add(numbered("net", i), names.Network(net))
 		address, err := names.MAC(cmp.Or(strings.TrimSpace(macs[i]), mac.New().String()))
 		wrong.add(numbered("mac", i), err)
-		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: address}), append(rows["network card"], numbered("net", i))
+		vlan, err := parseVLAN(vlans[i])
+		wrong.add(numbered("vlan", i), err)
+		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: address, VLAN: vlan}), append(rows["network card"], numbered("net", i))
 	}
 	s.Hosts = []string{text("host")}
 	switch other := text("copy"); {

@@ -13,7 +13,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/mac"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
@@ -139,14 +138,14 @@ var orders = []order[*console.Guest]{
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: "kill"}, Confirm: g.Name}
 		})},
 
-	{ID: "hardware", Group: hardwareGroup, Title: "Memory, vCPUs, disks and NICs", Notice: "While %[1]s is running you can grow disks, move NICs to other bridges, and hot-plug disks and NICs. Other changes take effect after its next stop. Disks cannot shrink.",
+	{ID: "hardware", Group: hardwareGroup, Title: "Memory, vCPUs, disks and NICs", Notice: "While %[1]s is running you can grow disks, move NICs to other bridges or VLANs, and hot-plug disks and NICs. Other changes take effect after its next stop. Disks cannot shrink.",
 		Fields: []guestField{
 			{Name: "memory", Label: "Memory (MiB)", Must: true, Now: func(g *console.Guest) string {
 				return fmt.Sprint(cmp.Or(g.Assignment.Waiting.MemoryBytes, g.Spec.MemoryBytes) >> 20)
 			}},
 			{Name: "cpus", Label: "vCPUs", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
 			{Name: "disks", Label: "Disk sizes (MiB)", Help: "Comma-separated. Append a size to add a disk", Now: diskSizes},
-			{Name: "bridges", Label: "NIC bridges", Help: "Comma-separated. Append a bridge to add a NIC", Now: bridges},
+			{Name: "bridges", Label: "NIC bridges", Help: "Comma-separated, such as dmz, lan/20 for VLAN 20. Append one to add a NIC", Now: bridges},
 		}, call: bind(api.SetHardware, hardware)},
 	{ID: "cpu", Group: hardwareGroup, Title: "CPU model", Notice: "Changes the CPU model of %[1]s at its next start.", fits: stopped,
 		Fields: []guestField{
@@ -231,7 +230,7 @@ func diskSizes(g *console.Guest) string {
 func bridges(g *console.Guest) string {
 	var all []string
 	for _, n := range g.Spec.Nets {
-		all = append(all, n.Bridge)
+		all = append(all, n.Network())
 	}
 	return strings.Join(all, ", ")
 }
@@ -255,13 +254,7 @@ func hardware(g *console.Guest, q *formValues) (r console.SetHardwareRequest) {
 			r.AddDisks = append(r.AddDisks, pact.DiskSpec{SizeBytes: n, Bus: bus})
 		}
 	}
-	for i, bridge := range q.list("bridges") {
-		if i < len(g.Spec.Nets) {
-			r.Cards = append(r.Cards, pact.CardChange{Card: i, Bridge: bridge})
-		} else {
-			r.AddCards = append(r.AddCards, pact.NetSpec{MAC: mac.New().String(), Bridge: bridge})
-		}
-	}
+	setNetworks(g, q, &r.Hardware)
 	return r
 }
 

@@ -68,8 +68,12 @@ func importSheet(s *site, q url.Values) sheet {
 	}
 	nets := group{Title: "Networks", Told: "Map the networks of the source VM to networks here. Networks with the same name need no mapping."}
 	from, to := values(q, "from", 2), values(q, "to", 2)
+	vlans := values(q, "vlan", len(from))
 	for i := range min(len(from), len(to), 16) {
 		nets.Inputs = append(nets.Inputs, input{Name: "from", ID: numbered("from", i), Label: "Source network", Value: from[i]}, input{Name: "to", ID: numbered("to", i), Label: "Target network", Value: to[i], Options: s.networkOptions(to[i])})
+		vlan := vlanInput(i, vlans[i])
+		vlan.Help = "Empty: as in the source VM. VMware descriptions have no VLAN ID"
+		nets.Inputs = append(nets.Inputs, vlan)
 	}
 	return sheet{Button: "Show command", Back: "/guests", Groups: []group{
 		{Inputs: []input{
@@ -117,7 +121,13 @@ func importCommand(s *site, q url.Values, wrong faults) string {
 			wrong.add(numbered("from", i), errors.New("names containing = or quotes are not supported here: use the NIC number, starting at 0"))
 		default:
 			wrong.add(numbered("to", i), names.Network(to[i]))
-			words = append(words, "--bridge", from[i]+"="+to[i])
+			target := to[i]
+			if vlan := strings.TrimSpace(values(q, "vlan", len(from))[i]); vlan != "" {
+				_, err := parseVLAN(vlan)
+				wrong.add(numbered("vlan", i), err)
+				target += "/" + vlan
+			}
+			words = append(words, "--bridge", from[i]+"="+target)
 		}
 	}
 	if q.Get("start") == startNow {

@@ -25,7 +25,7 @@ func lookRestore(v *visit) (*view, error) {
 
 func restoreForm(q url.Values, wrong faults) *view {
 	inputs := []input{{Name: "name", Label: "Original guest name", Must: true, Help: "The prefix of the backup's file names"}}
-	for _, f := range append(slices.Clone(whichBackup), guestField{Name: "bridge", Label: "Bridge for its NICs", Help: "Empty: the original bridges"}, afterwards) {
+	for _, f := range append(slices.Clone(whichBackup), guestField{Name: "bridge", Label: "Bridge for its NICs", Help: "Such as lan, or lan/20 to set the VLAN too. Empty: the original bridges"}, afterwards) {
 		in := input{Name: f.Name, Label: f.Label, Help: f.Help, Must: f.Must}
 		for _, c := range f.Choices {
 			in.Options = append(in.Options, option{c, choiceLabel(c)})

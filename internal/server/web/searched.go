@@ -57,7 +57,10 @@ func (s *search) guests() ([]thing, error) {
 func guestFacts(g *console.Guest) []fact {
 	facts := []fact{{"hosts", strings.Join(g.Spec.Hosts, ", ")}, {"state", g.State}, {"tags", strings.Join(g.Tags, ", ")}, {"note", g.Note}}
 	for _, n := range g.Spec.Nets {
-		facts = append(facts, fact{factMAC, n.MAC}, fact{"network", n.Bridge})
+		facts = append(facts, fact{factMAC, n.MAC}, fact{"network", n.Network()})
+	}
+	for _, a := range g.Addresses {
+		facts = append(facts, fact{"IP address", a.Address})
 	}
 	for _, n := range g.Snapshots {
 		facts = append(facts, fact{"snapshot", n.Name + " " + n.Note})

@@ -89,7 +89,7 @@ var ofSites = about[console.Site]{
 			Notice: "Restores the guests of %[1]s from their latest site copies and starts them here. " +
 				"By typing its name you confirm that %[1]s is down and will stay down. Further copies from it are rejected.",
 			Fields: []field[console.Site]{
-				{Name: "bridges", Label: "Bridges", Help: "Comma-separated mappings from guest bridge to local bridge, such as lan=br0"},
+				{Name: "bridges", Label: "Bridges", Help: "Comma-separated mappings from guest bridge to local bridge, such as lan=br0, or lan/20=br0/120 for one VLAN"},
 				{Name: "guests", Label: "Guests", Help: "Empty: all guests that the site has not deleted"},
 				{Name: "accept_older", Label: "Allow an older site copy for", Help: "Comma-separated guests whose latest site copy is damaged"},
 			}},

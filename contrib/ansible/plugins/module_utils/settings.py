@@ -76,7 +76,7 @@ def settings_of(guest):
         memory=to_size(will["memory_bytes"]), cpus=will["cpus"],
         cpu=cpu.get("policy") or "pair", os="windows" if cpu.get("hyperv") else "linux",
         disks=[dict(size=to_size(d["size_bytes"]), bus=d.get("bus") or "virtio", serial=d.get("serial", "")) for d in disks],
-        networks=[dict(bridge=n["bridge"], mac=n["mac"].lower(), mtu=n.get("mtu", 1500)) for n in devices("nets", "cards")],
+        networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0), mac=n["mac"].lower(), mtu=n.get("mtu", 1500)) for n in devices("nets", "cards")],
         cdrom=drive.get("medium", "none") if drive.get("drive") else None,
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
         secure_boot=will.get("trust", {}).get("secure_boot", False), tpm=will.get("trust", {}).get("tpm", False),
@@ -110,7 +110,7 @@ def disk_spec(disk):
 
 def card_spec(card):
     mac = card.get("mac") or "02:" + ":".join(f"{b:02x}" for b in secrets.token_bytes(5))
-    return given(dict(bridge=card["bridge"], mac=mac, mtu=card.get("mtu")))
+    return given(dict(bridge=card["bridge"], vlan=card.get("vlan") or None, mac=mac, mtu=card.get("mtu")))
 
 
 def medium(settings):
@@ -146,7 +146,7 @@ def hardware(guest, has, after):
     lists = dict(
         disk_bytes=[to_bytes(n["size"]) if n["size"] != o["size"] else 0 for o, n in disks],
         disk_buses=[n["bus"] if n["bus"] != o["bus"] else "" for o, n in disks],
-        cards=[dict(card=i, bridge=n["bridge"]) for i, (o, n) in enumerate(cards) if n["bridge"] != o["bridge"]],
+        cards=[dict(card=i, **changed) for i, (o, n) in enumerate(cards) if (changed := {k: n[k] for k in ("bridge", "vlan") if n[k] != o[k]})],
         add_disks=[disk_spec(d) for d in after["disks"][len(disks):]],
         add_cards=[card_spec(n) for n in after["networks"][len(cards):]],
     )

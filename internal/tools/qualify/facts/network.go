@@ -175,7 +175,7 @@ func (b Bridge) checks() []report.Check {
 	checks := []report.Check{b.state(ask), b.mtu(), b.delay()}
 	if b.VLANs {
 		checks = append(checks, b.question("bridge-vlan", "VLANs on").Warning(fmt.Sprintf("VLAN filtering is enabled; guest NICs are in VLAN %d", b.VLAN),
-			"Verify that this is the guest VLAN, or use one bridge per VLAN."))
+			"Verify that this is the guest VLAN, or give each NIC its VLAN with vlan=ID."))
 	}
 	return checks
 }

@@ -75,8 +75,10 @@ type Disk struct {
 type Net struct {
 	MAC     string // empty: not said
 	Network string // the bridge, network or connection that it hangs on
-	// Part is the part of that network: a port group, or the number of a VLAN. Elsewhere a bridge of its own stands for it.
+	// Part is the part of that network: a port group, or the number of a VLAN.
 	Part string
+	// VLAN is the tag that the source host adds to its frames; 0: none, or the description does not say.
+	VLAN int
 	// Apart says why the card hangs on no bridge and no network, but on something else that Network names. Such a card is taken only where
 	// somebody says which bridge that is here.
 	Apart string

@@ -177,7 +177,7 @@ func TestNetworkCards(t *testing.T) {
 	for text, want := range map[string]Net{
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><mtu size="9000"/></interface>`:                           {Network: "lan", MTU: 9000},
 		`<interface type="network">` + mac + `<source network="hospital" portgroup="patients" bridge="virbr0"/></interface>`: {Network: "hospital", Part: "patients"},
-		`<interface type="bridge">` + mac + `<source bridge="lan"/><vlan><tag id="42"/></vlan></interface>`:                  {Network: "lan", Part: "42"},
+		`<interface type="bridge">` + mac + `<source bridge="lan"/><vlan><tag id="42"/></vlan></interface>`:                  {Network: "lan", Part: "42", VLAN: 42},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><link state="down"/></interface>`:                         {Network: "lan", Unplugged: true},
 		`<interface type="direct">` + mac + `<source dev="eno1" mode="bridge"/></interface>`:                                 {Network: "eno1", Apart: "it is attached directly to a host interface (macvtap)"},
 		`<interface type="user">` + mac + `</interface>`:                                                                     {Network: "user", Apart: "it is attached to neither a bridge nor a network (user)"},
@@ -384,7 +384,7 @@ func TestProxmox(t *testing.T) {
 	want := &Domain{Name: "laboratory", System: Linux, MemoryBytes: 6 << 30, CPUs: 4, CPU: "host", Firmware: true,
 		Disks: []Disk{{Name: "scsi1", Source: "vm-104-disk-2.qcow2", Serial: "LAB-1", Boots: true}, {Name: "scsi0", Source: "vm-104-disk-1"}},
 		Nets: []Net{
-			{MAC: "bc:24:11:10:20:30", Network: "vmbr0", Part: "30", MTU: 9000, Device: "enp6s18"},
+			{MAC: "bc:24:11:10:20:30", Network: "vmbr0", Part: "30", VLAN: 30, MTU: 9000, Device: "enp6s18"},
 			{MAC: "bc:24:11:10:20:31", Network: "vmbr1", Unplugged: true, Device: "enp6s19"},
 		},
 	}

@@ -267,20 +267,25 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 	return nil
 }
 
+// maxVLAN is the highest VLAN ID of IEEE 802.1Q.
+const maxVLAN = 4094
+
 // libvirtVLAN reads the tags that a card's frames get on the host. One tag is a part of the network.
 func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	var tags []string
+	last := 0
 	for _, t := range e.all("tag") {
 		id := t.attr("id")
-		if v, err := strconv.ParseUint(id, 0, 12); err != nil || v == 0 {
+		v, err := strconv.ParseUint(id, 0, 12)
+		if err != nil || v == 0 || v > maxVLAN {
 			return fmt.Errorf("%w: %sinvalid VLAN %q", ErrDescription, where, short(id))
 		}
 		t.attr("nativeMode")
-		tags = append(tags, id)
+		tags, last = append(tags, id), int(v)
 	}
 	switch {
 	case len(tags) == 1 && !oneOf(e.attr("trunk"), "yes"):
-		n.Part = tags[0]
+		n.Part, n.VLAN = tags[0], last
 	case len(tags) > 0:
 		d.leave(where+"<vlan> "+strings.Join(tags, ", "), "the guest tags its frames itself: the bridge must carry these VLANs")
 		e.attr("trunk")

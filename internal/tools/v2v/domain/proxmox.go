@@ -163,12 +163,12 @@ func (d *Domain) proxmoxNet(text, device string) error {
 	if o["macaddr"] != "" {
 		n.MAC = address(o["macaddr"])
 	}
-	for key, to := range map[string]*int{"mtu": &n.MTU, "queues": &n.Queues} {
+	for key, to := range map[string]*int{"mtu": &n.MTU, "queues": &n.Queues, "tag": &n.VLAN} {
 		if o[key] == "" {
 			continue
 		}
 		v, err := strconv.ParseUint(o[key], 10, 31)
-		if err != nil {
+		if err != nil || key == "tag" && v > maxVLAN {
 			return fmt.Errorf("%w: %s%s=%q", ErrDescription, where, key, short(o[key]))
 		}
 		*to = int(v)

@@ -1,0 +1,168 @@
+package virtio
+
+import (
+	"bytes"
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
+	"github.com/pollux-ha/pollux/vmm/tap"
+	"github.com/pollux-ha/pollux/vmm/tap/taptest"
+)
+
+const broadcast = "\xff\xff\xff\xff\xff\xff"
+
+func TestAccessPort(t *testing.T) {
+	r := newRigWith(t, 1, taptest.New(t, 1), NetConfig{VLAN: 20})
+	const arp, own, other, priority = "\x08\x06", "\x81\x00\x00\x14", "\x81\x00\x00\x1e", "\x81\x00\xa0\x00"
+	for _, c := range []struct{ name, tags, sent, received string }{ // "-": dropped
+		{"untagged", "", own, "-"},
+		{"its VLAN", own, "-", ""},
+		{"its VLAN with a priority", "\x81\x00\xa0\x14", "-", ""},
+		{"another VLAN", other, "-", "-"},
+		{"a priority tag", priority, "\x81\x00\xa0\x14", "-"},
+		{"a priority tag around another VLAN", priority + other, "-", "-"},
+		{"its VLAN around another", own + other, "-", "-"},
+		{"its VLAN around 802.1ad", own + "\x88\xa8\x00\x1e", "-", "-"},
+		{"802.1ad", "\x88\xa8\x00\x14", "-", "-"},
+		{"802.1ad with ID 0", "\x88\xa8\x00\x00", "-", "-"},
+		{"QinQ of older switches", "\x91\x00\x00\x1e", "-", "-"},
+	} {
+		frame := taptest.Frame(ethernet(broadcast, c.tags+arp))
+		want := func(tags string) []byte {
+			if tags == "-" {
+				return nil
+			}
+			return taptest.Frame(ethernet(broadcast, tags+arp))
+		}
+		emitted := bytes.Clone(frame)
+		if err := r.net.Emit(emitted); err != nil || !bytes.Equal(emitted, frame) {
+			t.Errorf("%s: Emit has failed or changed the frame: %v", c.name, err)
+		}
+		p := make([]byte, 2000)
+		if n, _ := unix.Read(r.wire, p); !bytes.Equal(p[:max(n, 0)], want(c.sent)) {
+			t.Errorf("%s: sent as % x", c.name, p[:max(n, 0)])
+		}
+		if got := r.net.take(0, frame); !bytes.Equal(got, want(c.received)) {
+			t.Errorf("%s: received as % x", c.name, got)
+		}
+	}
+	for _, tags := range []string{own, priority} {
+		whole := taptest.Frame(ethernet(broadcast, tags+arp))
+		for n := range len(whole) {
+			_ = r.net.Emit(whole[:n]) // must not panic
+			r.net.take(0, bytes.Clone(whole[:n]))
+		}
+	}
+	// An offloaded checksum could overwrite the VLAN ID with one of the guest's choice.
+	frame := taptest.Frame(ethernet(broadcast, priority+arp))
+	(&netHeader{flags: headerNeedsCSUM, csumStart: frameMin}).put(frame)
+	if _, ok := new(tagPrefix).tag(frame, 20); ok {
+		t.Error("a checksum inside the tag is accepted")
+	}
+}
+
+// Offloaded TCP crosses a real bridge between two NICs of one VLAN, whole or segmented by the kernel.
+func TestOffloadsInAVLAN(t *testing.T) {
+	for name, features := range map[string]uint64{"whole": everything, "segmented": everything &^ netGuestOffloads} {
+		t.Run(name, func(t *testing.T) {
+			world(t)
+			br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0", Flags: net.FlagUp}}
+			if err := netlink.LinkAdd(br); err != nil {
+				t.Skipf("needs bridges: %v", err)
+			}
+			port := func(name string, features uint64) *card {
+				p, l := openTap(t, name, tap.Options{})
+				if err := netlink.LinkSetMaster(l, br); err != nil {
+					t.Fatal(err)
+				}
+				c := newCard(t, p, features, 200)
+				c.net.SetVLAN(20)
+				return c
+			}
+			from, to := port("near", everything), port("far", features)
+			data := make([]byte, 60000)
+			for i := range data {
+				data[i] = byte(i * 7 >> 3)
+			}
+			talk := conversation{from: testMAC, to: net.HardwareAddr{2, 0, 0, 0, 0, 9}, guest: [4]byte{10, 0, 0, 2}, far: [4]byte{10, 0, 0, 9}, port: 80}
+			from.net.SetVLAN(30)
+			from.send(t, withChecksum, talk.packet(flagACK, []byte("for another VLAN")))
+			from.net.SetVLAN(20)
+			from.send(t, withSegments, talk.packet(flagACK|flagPSH, data))
+			var got []byte
+			for end := time.Now().Add(platformtest.Patience); len(got) < len(data) && time.Now().Before(end); {
+				f := to.next(t)
+				h, ip := parseHeader(f), f[netHeaderSize+frameMin:]
+				tcp := ip[20:binary.BigEndian.Uint16(ip[2:])]
+				if h.flags&headerNeedsCSUM != 0 && (h.csumStart != 34 || h.length != 54) {
+					t.Fatalf("header %+v", h)
+				}
+				if h.flags&headerNeedsCSUM == 0 && sum(uint32(pseudo(ip, len(tcp))), tcp) != 0xffff {
+					t.Fatalf("a wrong checksum: % x", ip[:40])
+				}
+				if whole := len(tcp) > tcpHeaderMin+1400; whole != (name == "whole") {
+					t.Fatalf("a segment of %d bytes", len(tcp))
+				}
+				got = append(got, tcp[tcpHeaderMin:]...)
+			}
+			if !bytes.Equal(got, data) {
+				t.Error("other bytes arrived")
+			}
+			if got := from.net.Addresses(); !slices.Equal(got, []netip.Addr{netip.AddrFrom4(talk.guest)}) {
+				t.Errorf("the sender's addresses are %v", got)
+			}
+		})
+	}
+}
+
+func TestSourceAddress(t *testing.T) {
+	const mac = "\x52\x54\x00\x01\x02\x04"
+	v4 := func(ttl, source string) string {
+		return "\x08\x00\x45\x00\x00\x14\x00\x00\x00\x00" + ttl + "\x06\x00\x00" + source
+	}
+	v6 := func(source string) string {
+		return "\x86\xdd\x60\x00\x00\x00\x00\x00\x3a\xff" + string(netip.MustParseAddr(source).AsSlice())
+	}
+	arp := func(operation string) string {
+		return "\x08\x06\x00\x01\x08\x00\x06\x04\x00" + operation + mac + "\x0a\x00\x00\x07"
+	}
+	for rest, want := range map[string]string{
+		v4("\x40", "\x0a\x00\x00\x05"): "10.0.0.5", v4("\x80", "\xa9\xfe\x00\x05"): "169.254.0.5",
+		v4("\x3f", "\x08\x08\x08\x08"): "", v4("\x40", "\x00\x00\x00\x00"): "",
+		v6("2001:db8::1"): "2001:db8::1", v6("fe80::1"): "", v6("::"): "",
+		arp("\x01"): "10.0.0.7", arp("\x02"): "",
+	} {
+		frame := ethernet(broadcast, rest)
+		if got := sourceAddress(frame); got.IsValid() != (want != "") || got.IsValid() && got.String() != want {
+			t.Errorf("% x: %v, want %q", rest, got, want)
+		}
+		for n := frameMin; n < len(frame); n++ {
+			sourceAddress(frame[:n]) // must not panic
+		}
+	}
+}
+
+func TestAddressTable(t *testing.T) {
+	var table addressTable
+	now, v6 := time.Now(), netip.MustParseAddr("2001:db8::1")
+	v4 := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, last}) }
+	for i := range byte(200) {
+		table.note(v4(i), now)
+	}
+	table.note(v6, now)
+	if got := table.list(); !slices.Equal(got, []netip.Addr{v4(0), v4(1), v4(2), v4(3), v6}) {
+		t.Errorf("after a flood: %v", got)
+	}
+	table.note(v4(99), now.Add(addressTTL+time.Second))
+	if got := table.list(); !slices.Equal(got, []netip.Addr{v4(99), v6}) {
+		t.Errorf("after a new lease: %v", got)
+	}
+}
