@@ -41,6 +41,11 @@ func (m *Machine) Boot() error {
 func (m *Machine) load() error {
 	m.plugs.powerOn()
 	if m.cfg.Firmware != nil {
+		if m.hasBIOS() {
+			if err := m.devices.flash.ShadowBIOS(m.ram); err != nil {
+				return err
+			}
+		}
 		return m.vcpus[0].enter(boot.ResetVector())
 	}
 	if err := m.setMemoryTypes(); err != nil {

@@ -133,8 +133,10 @@ type DriveConfig struct {
 	Media [SATADrives]*Medium // that are in them at first; nil: none. Machine.SetMedium changes them
 }
 
-// FirmwareConfig is a machine's UEFI firmware.
+// FirmwareConfig is a machine's firmware.
 type FirmwareConfig struct {
+	// BIOS says that it is SeaBIOS, of firmware.ReadBIOS, and not UEFI. It has neither SecureBoot nor TPM.
+	BIOS bool
 	// File holds the flash memory, platform.FlashSize bytes: the variables and the code that the guest was
 	// booted with. It is the disk after those of Config.Disks that have no Slot, and mirrored as they are.
 	File BlockFile

@@ -71,6 +71,9 @@ func (m *Machine) bootOrder() (slots []int) {
 	for slot := m.cfg.FirstSlot; slot != 0 && slot <= platform.LastSlot; slot++ {
 		slots = append(slots, slot)
 	}
+	if m.devices.drives == nil {
+		return slots
+	}
 	return append(slots, m.devices.drives.Slot())
 }
 

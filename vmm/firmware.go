@@ -8,6 +8,22 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
+func (m *Machine) hasBIOS() bool { return m.cfg.Firmware != nil && m.cfg.Firmware.BIOS }
+
+// addBIOSConsole returns the file that gives a BIOS its console: the screen, or else the serial port. With both, boot loaders that write to
+// the serial port themselves would appear there twice. The device lock is held.
+func (m *Machine) addBIOSConsole() (_ firmware.File, err error) {
+	if !m.cfg.Screen {
+		return firmware.SerialConsole(), nil
+	}
+	d := &m.devices
+	if d.text, err = firmware.NewTextMode(m); err != nil {
+		return firmware.File{}, err
+	}
+	d.all = append(d.all, d.text)
+	return d.flash.VGABIOS(), nil
+}
+
 // addFirmware makes what firmware needs of the machine. The device lock is held.
 func (m *Machine) addFirmware(host *pci.Host) error {
 	d := &m.devices
@@ -35,9 +51,18 @@ func (m *Machine) addFirmware(host *pci.Host) error {
 		}
 	}
 	about.PS2 = m.cfg.Screen
+	about.BIOS = m.hasBIOS()
 	files := about.Files()
-	if m.cfg.Drive != nil && m.cfg.Drive.SATA {
+	if about.BIOS || m.cfg.Drive != nil && m.cfg.Drive.SATA {
 		files = append(files, firmware.BootOrder(m.bootOrder))
+	}
+	if about.BIOS {
+		host.ExtendMemory(platform.BIOSPCIMemoryEnd)
+		console, err := m.addBIOSConsole()
+		if err != nil {
+			return err
+		}
+		files = append(files, console)
 	}
 	config, err := firmware.NewConfig(m, m.cfg.CPUs, files)
 	if err != nil {

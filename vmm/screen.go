@@ -23,7 +23,16 @@ func (m *Machine) ReadScreen(f *display.Frame) error {
 	m.Lock()
 	mode, on := d.framebuffer.Mode()
 	f.CapsLock = d.ps2.CapsLock()
+	var crtc firmware.CRTC
+	if d.text != nil {
+		crtc = d.text.CRTC()
+	}
 	m.Unlock()
+	if d.text != nil {
+		if drawn, err := crtc.Draw(m.ram, f); drawn || err != nil {
+			return err
+		}
+	}
 	if f.Width, f.Height, f.Pixels = 0, 0, f.Pixels[:0]; !on {
 		return nil
 	}

@@ -28,6 +28,9 @@ func (m *Machine) addTPM(disk int, w *diskWatch) error {
 // prepareFirmware makes flash memory and TPM ready for a cold boot. The device lock is held.
 func (m *Machine) prepareFirmware() error {
 	f := m.cfg.Firmware
+	if f.BIOS {
+		return m.devices.flash.PrepareBIOS(f.Image)
+	}
 	s := firmware.Start{SecureBoot: f.SecureBoot}
 	if f.TPM != nil {
 		used, err := m.devices.tpm.PowerOn()

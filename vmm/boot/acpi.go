@@ -39,6 +39,11 @@ type ACPIConfig struct {
 	TPM bool
 	// PS2 says that there are a keyboard and a mouse.
 	PS2 bool
+	// VGA says that there is a VGA BIOS.
+	VGA bool
+	// PCIMemoryEnd and GenerationPage replace those of package platform unless they are 0.
+	PCIMemoryEnd   uint64
+	GenerationPage uint32
 }
 
 // ACPITables builds all tables.
@@ -46,7 +51,7 @@ func ACPITables(c ACPIConfig) *ACPISet {
 	s := &ACPISet{}
 	facsAt := s.add(facs(), ACPIAlign)
 	dsdtAt := s.add(table("DSDT", 2, dsdt(c)), 16)
-	fadtAt := s.add(fadt(uint64(facsAt), uint64(dsdtAt), c.PS2), 16)
+	fadtAt := s.add(fadt(uint64(facsAt), uint64(dsdtAt), c), 16)
 	s.Tables[fadtAt+checksumAt] = 0
 	s.Pointers = append(s.Pointers, ACPIPointer{Offset: fadtAt + fadtFACS, Size: 4},
 		ACPIPointer{Offset: fadtAt + fadtDSDT, Size: 4}, ACPIPointer{Offset: fadtAt + fadtXDSDT, Size: 8})
@@ -136,7 +141,7 @@ func facs() []byte {
 }
 
 // fadt is the fixed description table (5.2.9), version 6.3.
-func fadt(facs, dsdt uint64, ps2 bool) []byte {
+func fadt(facs, dsdt uint64, c ACPIConfig) []byte {
 	const (
 		pm1Event, pm1EventLen     = platform.PMBase + platform.PM1EventOffset, 4
 		pm1Control, pm1ControlLen = platform.PMBase + platform.PM1ControlOffset, 2
@@ -172,8 +177,11 @@ func fadt(facs, dsdt uint64, ps2 bool) []byte {
 	le.PutUint16(t[98:], noCState)
 	t[108] = platform.RTCCenturyIndex
 	le.PutUint16(t[109:], archLegacyDevices|archNoVGA)
-	if ps2 {
+	if c.PS2 {
 		t[109] |= arch8042
+	}
+	if c.VGA {
+		t[109] &^= archNoVGA
 	}
 	le.PutUint32(t[112:], flagWBINVD|flagC1|flagNoSleepButton|flagNoFixedRTC|flagTimer32|flagReset)
 	ioAddress(t[116:], platform.ResetPort, 1)

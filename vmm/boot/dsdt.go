@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -16,7 +17,7 @@ func dsdt(c ACPIConfig) []byte {
 	off := integer(platform.SleepTypeS5)
 	return concat(
 		named(`\_S5`, packageOf(off, off, integer(0), integer(0))),
-		scope(`\_SB`, append(processors(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation())...),
+		scope(`\_SB`, append(processors(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation(cmp.Or(c.GenerationPage, platform.GenerationPage)))...),
 		// The handler of the event by which a changed generation ID is told: an edge, nothing to ask.
 		scope(`\_GPE`, method(fmt.Sprintf("_E%02X", platform.GPEGeneration), 0,
 			op(amlNotify, nameString(`\_SB.VGEN`), integer(0x80))), hotPlugEvent(c.FirstSlot)),
@@ -43,7 +44,7 @@ func hostBridge(c ACPIConfig) []byte {
 	}
 	// Memory: what the configuration space leaves of it.
 	resource = append(resource, memoryWindow(platform.PCIMemoryBase, min(c.ECAM, platform.PCIMemoryEnd))...)
-	resource = append(resource, memoryWindow(c.ECAM+platform.ECAMSize, platform.PCIMemoryEnd)...)
+	resource = append(resource, memoryWindow(c.ECAM+platform.ECAMSize, cmp.Or(c.PCIMemoryEnd, platform.PCIMemoryEnd))...)
 	if c.HighBase < c.HighEnd {
 		resource = append(resource, qwordMemory(c.HighBase, c.HighEnd-1))
 	}
@@ -138,10 +139,10 @@ func panicPort() []byte {
 
 // generation tells where the VM generation ID lies (Microsoft, Virtual Machine Generation ID, 2012: _CID and
 // _DDN are given there; Linux looks for the first name, which is short enough for ACPI).
-func generation() []byte {
+func generation(page uint32) []byte {
 	return device("VGEN",
 		named("_HID", text("PLLX0001")),
 		named("_CID", packageOf(text("VMGENCTR"), text("VM_Gen_Counter"))),
 		named("_DDN", text("VM_Gen_Counter")),
-		named("ADDR", packageOf(integer(platform.GenerationPage), integer(0))))
+		named("ADDR", packageOf(integer(page), integer(0))))
 }

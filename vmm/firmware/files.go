@@ -15,6 +15,8 @@ type Machine struct {
 	CPUs int
 	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
 	FirstSlot int
+	// BIOS says that the firmware is SeaBIOS.
+	BIOS bool
 	// TPM says that there is one.
 	TPM bool
 	// PS2 says that there are a keyboard and a mouse.
@@ -28,7 +30,7 @@ type Machine struct {
 	HighWindow func() (base, end uint64)
 }
 
-// Files are the items that OVMF looks for.
+// Files are the items that firmware looks for.
 func (m Machine) Files() []File {
 	fixed := func(name string, data []byte) File { return File{name, func() []byte { return data }} }
 	tables := func() *boot.ACPISet {
@@ -40,9 +42,12 @@ func (m Machine) Files() []File {
 		c.PS2 = m.PS2
 		c.HighBase, c.HighEnd = m.HighWindow()
 		c.TPM = m.TPM
+		if m.BIOS {
+			c.PCIMemoryEnd, c.GenerationPage, c.VGA = platform.BIOSPCIMemoryEnd, uint32(BIOSGenerationPage(m.RAM)), m.PS2
+		}
 		return boot.ACPITables(c)
 	}
-	entry, identity := boot.Identify(m.RAM, m.CPUs, m.Identity, true)
+	entry, identity := boot.Identify(m.RAM, m.CPUs, m.Identity, !m.BIOS)
 	return []File{
 		fixed("etc/e820", m.e820()),
 		// S0 and S5; the type of S5 is that of \_S5. Firmware that finds S3 missing reserves nothing for it.
@@ -60,12 +65,18 @@ const systemState = 1 << 7 // the state is there
 
 // e820 is the RAM: address u64, length u64, type u32 each.
 func (m Machine) e820() []byte {
-	const ram = 1
+	const ram, reserved = 1, 2
 	var b []byte
+	add := func(base, size uint64, kind uint32) {
+		b = binary.LittleEndian.AppendUint64(b, base)
+		b = binary.LittleEndian.AppendUint64(b, size)
+		b = binary.LittleEndian.AppendUint32(b, kind)
+	}
 	for _, r := range m.RAM.Regions() {
-		b = binary.LittleEndian.AppendUint64(b, r.GPA)
-		b = binary.LittleEndian.AppendUint64(b, r.Size)
-		b = binary.LittleEndian.AppendUint32(b, ram)
+		add(r.GPA, r.Size, ram)
+	}
+	if m.BIOS { // in SeaBIOS a later entry replaces what it overlaps
+		add(BIOSGenerationPage(m.RAM), memory.PageSize, reserved)
 	}
 	return b
 }

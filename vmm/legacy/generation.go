@@ -22,6 +22,7 @@ type Generation struct {
 	p    platform.Platform
 	acpi *ACPI
 	id   GenerationID
+	page uint64
 	// runs is between Activate and the next load: a change is told to the guest.
 	runs bool
 	// loaded is between a load and Activate. untold says that the ID has changed then, under a guest that remembers the old one.
@@ -33,8 +34,11 @@ func NewGeneration(p platform.Platform, acpi *ACPI, id GenerationID) (*Generatio
 	if !p.RAM().Contains(platform.GenerationPage, uint64(len(id))) {
 		return nil, fmt.Errorf("place the generation ID: %w", memory.ErrRange)
 	}
-	return &Generation{p: p, acpi: acpi, id: id}, nil
+	return &Generation{p: p, acpi: acpi, id: id, page: platform.GenerationPage}, nil
 }
+
+// Move has the ID lie in another page of RAM. It is part of the machine's configuration.
+func (g *Generation) Move(page uint64) { g.page = page }
 
 // Set changes the ID. A guest that runs, or goes on from a loaded state, hears of it by a general-purpose event. The device lock is held.
 func (g *Generation) Set(id GenerationID) {
@@ -53,8 +57,8 @@ func (g *Generation) Set(id GenerationID) {
 func (g *Generation) show() {
 	var now GenerationID
 	// The page was there when the device was made, and RAM never shrinks.
-	if g.p.RAM().Read(platform.GenerationPage, now[:]) == nil && now != g.id {
-		_ = g.p.RAM().Write(platform.GenerationPage, g.id[:])
+	if g.p.RAM().Read(g.page, now[:]) == nil && now != g.id {
+		_ = g.p.RAM().Write(g.page, g.id[:])
 	}
 }
 

@@ -28,6 +28,7 @@ type Host struct {
 	p         platform.Platform
 	functions [slots]*Function
 	mch, lpc  *Function // the chipset's own
+	memoryEnd uint64    // where MMIO below 4 GiB ends
 	highBase  uint64    // where MMIO above the RAM begins
 
 	ecamMapped bool
@@ -42,7 +43,7 @@ type Host struct {
 
 // NewHost makes a host with a host bridge at 00:00.0 and maps its configuration ports and ECAM.
 func NewHost(p platform.Platform) (*Host, error) {
-	h := &Host{p: p, next: platform.PCIWindowBase, highBase: memory.HighBase, level: map[int]bool{}}
+	h := &Host{p: p, next: platform.PCIWindowBase, memoryEnd: platform.PCIMemoryEnd, highBase: memory.HighBase, level: map[int]bool{}}
 	for _, r := range p.RAM().Regions() {
 		h.highBase = max(h.highBase, r.GPA+r.Size)
 	}
@@ -64,6 +65,9 @@ func NewHost(p platform.Platform) (*Host, error) {
 	}
 	return h, nil
 }
+
+// ExtendMemory lets base address registers lie below end instead of platform.PCIMemoryEnd. It is part of the machine's configuration.
+func (h *Host) ExtendMemory(end uint64) { h.memoryEnd = end }
 
 // Add puts a function into the next free slot and gives its base address registers addresses. The
 // order of Add calls decides the slots, so it must be the same on both hosts of a pair.

@@ -94,7 +94,7 @@ func (h *Host) allows(base, size uint64) bool {
 	if base >= h.highBase {
 		return size <= ^uint64(0)-base
 	}
-	if base < platform.PCIMemoryBase || base >= platform.PCIMemoryEnd || size > platform.PCIMemoryEnd-base {
+	if base < platform.PCIMemoryBase || base >= h.memoryEnd || size > h.memoryEnd-base {
 		return false
 	}
 	ecam, ok := h.ECAM()

@@ -39,6 +39,9 @@ const (
 	KeyboardIRQ = 1
 	MouseIRQ    = 12
 
+	// BIOSPCIMemoryEnd replaces PCIMemoryEnd in a machine with a BIOS, which places BARs right below the IOAPIC.
+	BIOSPCIMemoryEnd = IOAPICBase
+
 	PanicPort = 0x505 // pvpanic, ACPI device QEMU0001
 
 	// GenerationPage is the page of RAM that begins with the VM generation ID. No firmware and no memory map
