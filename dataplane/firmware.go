@@ -30,3 +30,12 @@ func firmwareConfig(where link.FirmwareImage, disk vmm.BlockFile, secureBoot boo
 	}
 	return &vmm.FirmwareConfig{File: disk, Image: image, SecureBoot: secureBoot}, nil
 }
+
+// biosConfig is firmwareConfig for a guest with a BIOS.
+func biosConfig(where link.FirmwareImage, disk vmm.BlockFile) (*vmm.FirmwareConfig, error) {
+	image, err := firmware.ReadBIOS(where.BIOS, where.VGABIOS)
+	if err != nil && !(errors.Is(err, firmware.ErrNoBIOS) && firmware.HoldsBIOS(disk)) {
+		return nil, err
+	}
+	return &vmm.FirmwareConfig{BIOS: true, File: disk, Image: image}, nil
+}

@@ -44,10 +44,13 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 		m.CPU = &model
 	}
 	// What is wrong is found out now, and not when the guest is being started.
-	if cfg.Spec.Firmware != "" {
-		m.Firmware, err = firmwareConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()], cfg.Spec.Trust.SecureBoot)
-	} else {
+	switch cfg.Spec.Firmware {
+	case "":
 		err = loadKernel(&m, cfg.Spec, cfg.BootFiles)
+	case pact.FirmwareBIOS:
+		m.Firmware, err = biosConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()])
+	default:
+		m.Firmware, err = firmwareConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()], cfg.Spec.Trust.SecureBoot)
 	}
 	if err != nil {
 		return m, err
@@ -108,6 +111,9 @@ func loadKernel(m *vmm.Config, s pact.Spec, allowed hostfile.Rules) (err error) 
 // bootDigest is that of what the guest boots from: it has to be the same on both hosts, also for a reset after a
 // takeover. A reset of a guest with firmware begins with what lies in its flash memory, which is mirrored.
 func bootDigest(kernel string, m vmm.Config) checkpoint.Digest {
+	if m.Firmware != nil && m.Firmware.BIOS {
+		return checkpoint.BootDigest([]byte(pact.FirmwareBIOS))
+	}
 	if m.Firmware != nil {
 		return checkpoint.BootDigest([]byte(pact.FirmwareUEFI))
 	}

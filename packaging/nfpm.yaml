@@ -53,10 +53,10 @@ contents:
     packager: rpm
 overrides:
   deb:
-    recommends: [ovmf, qemu-utils, swtpm]
+    recommends: [ovmf, seabios, qemu-utils, swtpm]
     suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso]
   rpm:
-    recommends: [edk2-ovmf, qemu-img, swtpm]
+    recommends: [edk2-ovmf, seabios-bin, seavgabios-bin, qemu-img, swtpm]
     suggests: [fence-agents-all]
 rpm:
   summary: Keep virtual machines running when their host dies

@@ -151,6 +151,8 @@ lab)
 	need grub-mkstandalone grub-common
 	need xorriso xorriso # installation media
 	need gvnccapture gvncviewer # screens
+	[ -e /usr/lib/grub/i386-pc ] || missing="$missing grub-pc-bin"
+	[ -e /usr/share/seabios/vgabios-ramfb.bin ] || missing="$missing seabios"
 	[ -e /usr/lib/grub/x86_64-efi ] || missing="$missing grub-efi-amd64-bin"
 	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
 	need swtpm swtpm

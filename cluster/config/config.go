@@ -96,6 +96,9 @@ type Firmware struct {
 	Vars string `toml:"vars"` // the variables of a new guest
 	// SWTPM is the program behind guests' TPMs. Left out: where the package swtpm puts it.
 	SWTPM string `toml:"swtpm"`
+	// BIOS and VGABIOS are SeaBIOS's. Left out: where Debian's package seabios puts them.
+	BIOS    string `toml:"bios"`
+	VGABIOS string `toml:"vga_bios"`
 }
 
 // Where Debian's package ovmf has them.
@@ -109,6 +112,16 @@ func (f Firmware) Missing() error {
 	for _, path := range []string{cmp.Or(f.Code, DefaultFirmwareCode), cmp.Or(f.Vars, DefaultFirmwareVars)} {
 		if _, err := os.Stat(path); err != nil {
 			return fmt.Errorf("UEFI firmware not found (%w): install the package ovmf (`apt install ovmf`), or set the files under [firmware] in the configuration", err)
+		}
+	}
+	return nil
+}
+
+// MissingBIOS is Missing for guests with a BIOS.
+func (f Firmware) MissingBIOS() error {
+	for _, path := range []string{cmp.Or(f.BIOS, "/usr/share/seabios/bios-256k.bin"), cmp.Or(f.VGABIOS, "/usr/share/seabios/vgabios-ramfb.bin")} {
+		if _, err := os.Stat(path); err != nil {
+			return fmt.Errorf("BIOS not found (%w): install the package seabios (`apt install seabios`), or set the files under [firmware] in the configuration", err)
 		}
 	}
 	return nil
@@ -322,7 +335,7 @@ func (c Config) Validate() error {
 	journal := c.DataPlane.JournalBytes
 	need(journal == 0 || journal >= 128<<20 && journal <= 1<<30, "dataplane.journal_bytes = %d: use 134217728 to 1073741824 (128 MiB to 1 GiB), or 0 for 256 MiB", journal)
 	need((c.Firmware.Code == "") == (c.Firmware.Vars == ""), "firmware: code and vars must be set together")
-	for _, path := range []string{c.Firmware.Code, c.Firmware.Vars, c.Firmware.SWTPM} {
+	for _, path := range []string{c.Firmware.Code, c.Firmware.Vars, c.Firmware.SWTPM, c.Firmware.BIOS, c.Firmware.VGABIOS} {
 		need(path == "" || filepath.IsAbs(path), "firmware: %q is not an absolute path", path)
 	}
 	need(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level = %q: debug, info, warn or error", c.Log.Level)

@@ -36,7 +36,7 @@ func (r *Register) CheckCDROM(ctx context.Context, guest string, order *pact.CDR
 		return err
 	}
 	if !a.Spec.CDROM.Drive {
-		*order = order.For(a.Spec.CPU.HyperV || drive > 0)
+		*order = order.For(a.Spec.NeedsSATA() || drive > 0)
 	}
 	if _, why := a.WithCDROM(*order, drive); why != "" {
 		return fmt.Errorf("%w: %s", refusal.ErrRefused, why)

@@ -124,6 +124,9 @@ type FirmwareImage struct {
 	Vars string `json:"vars,omitempty"`
 	// SWTPM is for FindSWTPM.
 	SWTPM string `json:"swtpm,omitempty"`
+	// BIOS and VGABIOS are for vmm/firmware.ReadBIOS.
+	BIOS    string `json:"bios,omitempty"`
+	VGABIOS string `json:"vga_bios,omitempty"`
 }
 
 // ProcessTimeouts are in nanoseconds in JSON; 0 means the default.

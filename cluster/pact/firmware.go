@@ -39,5 +39,8 @@ func (s Spec) DiskIndex(n int) int {
 	return n + 1
 }
 
-// NeedsScreen reports that a guest that is new gets a screen unless somebody says otherwise: Windows can't be installed or repaired without.
-func (s Spec) NeedsScreen() bool { return s.CPU.HyperV && s.Firmware != "" }
+// NeedsScreen reports that a guest that is new gets a screen unless somebody says otherwise: Windows can't be installed or repaired without,
+// and boot loaders for a BIOS take one for granted.
+func (s Spec) NeedsScreen() bool {
+	return s.CPU.HyperV && s.Firmware != "" || s.Firmware == FirmwareBIOS
+}

@@ -148,7 +148,7 @@ func (s Spec) Validate() error {
 	}
 	need(s.Kernel != "" || s.Firmware != "", "kernel is empty; give a path or \"builtin:ledger\", or firmware = \"uefi\" to boot from the guest's disk")
 	need(s.Kernel == "" || s.Firmware == "", "kernel and firmware are both given; a guest boots from one of them")
-	need(s.Firmware == "" || s.Firmware == FirmwareUEFI, "firmware = %q: \"uefi\" is the only one", s.Firmware)
+	need(s.Firmware == "" || s.Firmware == FirmwareUEFI || s.Firmware == FirmwareBIOS, "firmware = %q: use \"uefi\" or \"bios\"", s.Firmware)
 	if s.Kernel != "" {
 		take(names.File(s.Kernel), "kernel")
 	}
@@ -156,12 +156,12 @@ func (s Spec) Validate() error {
 		take(names.File(s.Initrd), "initrd")
 	}
 	need(!strings.Contains(s.Cmdline, "\x00"), "cmdline has a zero byte: the guest would see no more than what stands before it")
-	need(s.Firmware != "" || !s.Screen, "a screen needs firmware = \"uefi\", which switches it on; a guest that boots a kernel has its serial console")
+	need(s.Firmware != "" || !s.Screen, "a screen needs firmware = \"uefi\" or \"bios\", which switches it on; a guest that boots a kernel has its serial console")
 	need(s.Firmware == "" || s.Initrd == "" && s.Cmdline == "", "initrd and cmdline belong to a kernel; firmware reads its own from the disk")
 	errs = append(errs, s.checkPolicies()...)
 	errs = append(errs, s.CDROM.validate()...)
 	errs = append(errs, s.Identity.check()...)
-	errs = append(errs, s.checkTrust(), CheckOutputMode(s.Mode))
+	errs = append(errs, s.checkTrust(), s.checkBIOS(), CheckOutputMode(s.Mode))
 	if s.Clock != "" {
 		if err := CheckClock(s.Clock); err != nil {
 			errs = append(errs, err)

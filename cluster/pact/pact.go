@@ -132,7 +132,7 @@ type Spec struct {
 	// UserFiles says that a user of the API has named Kernel or Initrd, not root on one of the hosts. Each host then
 	// checks whether users may have that file.
 	UserFiles bool `json:"user_files,omitempty" level:"2"`
-	// Firmware boots the guest from its own disk: FirmwareUEFI. Its variables are a small mirrored disk of
+	// Firmware boots the guest from its own disk: FirmwareUEFI or FirmwareBIOS. Its variables are a small mirrored disk of
 	// their own (AllDisks).
 	Firmware    string     `json:"firmware,omitempty"`
 	MemoryBytes uint64     `json:"memory_bytes"`

@@ -24,8 +24,8 @@ func (p *program) guestCreateCommand() *cobra.Command {
 	settings := guestSettings{spec: pact.Spec{OnPanic: pact.PanicRestart}}
 	var rule ruleOptions
 	var start, pool bool
-	cmd := p.mutation("create", "Create a guest", `Defines a new virtual machine. With --firmware uefi it boots from its own disk; each host needs the ovmf package, or
-firmware.code and firmware.vars in its configuration. With --kernel, the kernel and initrd must exist on all hosts of
+	cmd := p.mutation("create", "Create a guest", `Defines a new virtual machine. With --firmware it boots from its own disk; each host needs the ovmf package (uefi) or
+seabios (bios), or their paths in its configuration. With --kernel, the kernel and initrd must exist on all hosts of
 the guest. "builtin:ledger" is a small Redis server included with Pollux. Disks are guests/NAME/disk0.raw and so on in
 each host's state directory, and are created on first use if missing.
 
@@ -70,7 +70,7 @@ Names for --smbios:
 			spec := settings.spec
 			spec.Clock = pact.ClockFor(spec.Clock, spec.CPU.HyperV)
 			spec.Screen = settings.screenOf(spec, cmd.Flags().Changed)
-			spec.CDROM = spec.CDROM.For(spec.CPU.HyperV)
+			spec.CDROM = spec.CDROM.For(spec.NeedsSATA())
 			if spec.MemoryBytes, err = parseMemory(settings.memory); err != nil {
 				return nil, usagef("--memory %s: %w", settings.memory, err)
 			}
@@ -112,7 +112,7 @@ Names for --smbios:
 	f.StringVar(&settings.spec.Kernel, "kernel", "", "kernel image: an ELF with a PVH note, a bzImage, or builtin:ledger")
 	f.StringVar(&settings.spec.Initrd, "initrd", "", "initial RAM disk")
 	f.StringVar(&settings.spec.Cmdline, "cmdline", "", "kernel command line")
-	f.StringVar(&settings.spec.Firmware, "firmware", "", "boot from the guest's disk instead of --kernel: uefi (there is no legacy BIOS)")
+	f.StringVar(&settings.spec.Firmware, "firmware", "", "boot from the guest's disk instead of --kernel: uefi, or bios for MBR disks")
 	settings.flags(f)
 	f.StringArrayVar(&disks, "disk", nil, "add a disk: SIZE[,OPTION...]; repeatable")
 	f.StringArrayVar(&nets, "net", nil, "add a NIC on a network bridge: BRIDGE[,OPTION...]; repeatable")

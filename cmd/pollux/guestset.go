@@ -75,7 +75,7 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&h.memory, "memory", "", "memory (RAM) size, in bytes or with suffix K, M or G")
 	f.IntVar(&h.cpus, "cpus", 0, "number of vCPUs (processor cores), 1 to 64")
 	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G for disk0.raw; repeatable")
-	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio or NUMBER=nvme; repeatable")
+	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio or NUMBER=nvme; repeatable. In RHEL 9, first remove /etc/lvm/devices/system.devices")
 	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address and VLAN: NUMBER=BRIDGE; repeatable")
 	f.StringArrayVar(&h.vlans, "vlan", nil, "move a NIC to another VLAN: NUMBER=ID or NUMBER=none; repeatable")
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")

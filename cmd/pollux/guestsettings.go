@@ -86,7 +86,7 @@ func (s *guestSettings) over(to *pact.Spec, given func(name string) bool) (err e
 		}
 	}
 	to.Screen = s.screenOf(*to, given)
-	to.CDROM = to.CDROM.For(to.CPU.HyperV)
+	to.CDROM = to.CDROM.For(to.NeedsSATA())
 	to.Trust = trustOver(to.Trust, s.spec.Trust, given)
 	return err
 }

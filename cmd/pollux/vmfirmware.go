@@ -72,17 +72,23 @@ func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
 
 // openFirmware reads the firmware and opens the file of its variables.
 func (o vmOptions) openFirmware(config *vmm.Config) (*flashFile, error) {
+	bios, read, files := o.firmware.kind == pact.FirmwareBIOS, firmware.ReadImage, "CODE.fd,VARS.fd"
+	if bios {
+		read, files = firmware.ReadBIOS, "BIOS.bin,VGABIOS.bin"
+	}
 	switch {
-	case o.firmware.kind != pact.FirmwareUEFI:
-		return nil, usagef("--firmware %s: only %s is supported", o.firmware.kind, pact.FirmwareUEFI)
+	case o.firmware.kind != pact.FirmwareUEFI && !bios:
+		return nil, usagef("--firmware %s: expected uefi or bios", o.firmware.kind)
+	case bios && o.firmware.trust != pact.Trust{}:
+		return nil, usagef("--secure-boot and --tpm require --firmware uefi")
 	case o.kernel != "" || o.initrd != "" || o.cmdline != "":
 		return nil, usagef("--kernel, --initrd and --cmdline cannot be combined with --firmware, which boots from the disk")
 	}
 	code, vars, two := strings.Cut(o.firmware.image, ",")
 	if o.firmware.image != "" && (!two || code == "" || vars == "") {
-		return nil, usagef("--firmware-image %s: expected CODE.fd,VARS.fd", o.firmware.image)
+		return nil, usagef("--firmware-image %s: expected %s", o.firmware.image, files)
 	}
-	image, err := firmware.ReadImage(code, vars)
+	image, err := read(code, vars)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +96,7 @@ func (o vmOptions) openFirmware(config *vmm.Config) (*flashFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("firmware variables: %w", err)
 	}
-	config.Firmware = &vmm.FirmwareConfig{File: f, Image: image, SecureBoot: o.firmware.trust.SecureBoot}
+	config.Firmware = &vmm.FirmwareConfig{BIOS: bios, File: f, Image: image, SecureBoot: o.firmware.trust.SecureBoot}
 	if t := o.firmware.trust; t.TPM {
 		if err := f.addTPM(config.Firmware, t.FollowFirmware); err != nil {
 			return nil, errors.Join(err, f.Close())

@@ -59,12 +59,13 @@ type vmOptions struct {
 func newVMRunCommand() *cobra.Command {
 	var o vmOptions
 	cmd := &cobra.Command{
-		Use:   "run {--kernel FILE | --firmware uefi}",
+		Use:   "run {--kernel FILE | --firmware uefi|bios}",
 		Short: "Run a standalone guest with its serial console on this terminal",
 		Long: `Use this to test whether a guest runs on Pollux. It is unprotected and needs no cluster or daemon.
 
-The guest boots from --kernel or, with --firmware uefi, from its disk using OVMF (package ovmf). Firmware variables,
-boot entries and TPM state are discarded on exit unless --firmware-vars is set. swtpm is not sandboxed here.
+The guest boots from --kernel or, with --firmware, from its disk using OVMF (package ovmf) or SeaBIOS (package seabios).
+Firmware variables, boot entries and TPM state are discarded on exit unless --firmware-vars is set. swtpm is not
+sandboxed here.
 
 --disk and --net take the options described in "pollux guest create", except size, bridge and mtu. The tap device must
 exist and determines the MTU; more than one queue requires a multi_queue tap.
@@ -85,9 +86,9 @@ The exit code is 0 if the guest powers off or you stop it from the terminal. It 
 	f.StringVar(&o.kernel, "kernel", "", "kernel image: an ELF with a PVH note, a bzImage, or "+builtinLedger)
 	f.StringVar(&o.initrd, "initrd", "", "initial RAM disk")
 	f.StringVar(&o.cmdline, "cmdline", "", "kernel command line")
-	f.StringVar(&o.firmware.kind, "firmware", "", "boot from the guest's disk: uefi")
+	f.StringVar(&o.firmware.kind, "firmware", "", "boot from the guest's disk: uefi or bios")
 	f.StringVar(&o.firmware.vars, "firmware-vars", "", "file for the firmware variables (NVRAM), created if missing")
-	f.StringVar(&o.firmware.image, "firmware-image", "", "use a custom OVMF build: CODE.fd,VARS.fd")
+	f.StringVar(&o.firmware.image, "firmware-image", "", "use a custom build of OVMF (CODE.fd,VARS.fd) or SeaBIOS (BIOS.bin,VGABIOS.bin)")
 	trustFlags(f, &o.firmware.trust)
 	f.StringArrayVar(&o.disks, "disk", nil, "add a raw disk: FILE[,OPTION...]; the option raw accepts a file that looks like another format; repeatable")
 	f.StringArrayVar(&o.cdroms, "cdrom", nil, "ISO image for a CD-ROM drive, attached after the disks; repeat for a second drive")
@@ -332,7 +333,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		}
 	}
 	if config.Screen = o.services.vncSocket != ""; config.Screen && config.Firmware == nil {
-		return config, release, usagef("--vnc requires --firmware uefi, which initializes the screen")
+		return config, release, usagef("--vnc requires --firmware uefi or bios, which initializes the screen")
 	}
 	config.Identity = o.identityOf()
 	if pact.ClockFor(o.clock, bool(o.windows)) == pact.ClockLocal {

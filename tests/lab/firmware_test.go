@@ -172,11 +172,17 @@ poweroff -f
 // writeMedium makes an image of a tree that boots as those of distributions do. GRUB reads the menu boot/grub/grub.cfg.
 func writeMedium(t *testing.T, tree, iso string) {
 	t.Helper()
+	writeMediumWith(t, parts.GRUBForUEFI, tree, iso)
+}
+
+// writeMediumWith is writeMedium with the GRUB of a directory.
+func writeMediumWith(t *testing.T, grub, tree, iso string) {
+	t.Helper()
 	tool, err := parts.Tool("grub-mkrescue")
 	if err != nil {
 		t.Skipf("needs lab: %v (Debian packages grub-efi-amd64-bin, grub-common, xorriso, mtools)", err)
 	}
-	if out, err := exec.CommandContext(t.Context(), tool, "-o", iso, "--locales=", "--fonts=", "--themes=", tree).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), tool, "-d", grub, "-o", iso, "--locales=", "--fonts=", "--themes=", tree).CombinedOutput(); err != nil {
 		t.Fatalf("grub-mkrescue: %v: %s", err, out)
 	}
 }

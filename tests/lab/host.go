@@ -175,6 +175,9 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		for _, name := range []string{firmware.DefaultCode, firmware.DefaultVars} {
 			files[name] = name
 		}
+		if _, err := firmware.ReadBIOS("", ""); err == nil { // the tests that need it say so
+			files[firmware.DefaultBIOS], files[firmware.DefaultVGABIOS] = firmware.DefaultBIOS, firmware.DefaultVGABIOS
+		}
 	}
 	if h.lab.options.TPM {
 		libraries, err := parts.Libraries(ctx, "", link.DefaultSWTPM)

@@ -16,8 +16,11 @@ import (
 
 // missingFirmware says that this host lacks the files of a guest's firmware.
 func missingFirmware(f config.Firmware, s pact.Spec) error {
-	if s.Firmware == "" {
+	switch s.Firmware {
+	case "":
 		return nil
+	case pact.FirmwareBIOS:
+		return f.MissingBIOS()
 	}
 	return f.Missing()
 }

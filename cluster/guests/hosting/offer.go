@@ -109,6 +109,9 @@ func Needs(a *pact.Assignment) string {
 	if s.Firmware != "" {
 		text = fmt.Appendf(text, "firmware %v", s.Trust.TPM)
 	}
+	if s.Firmware == pact.FirmwareBIOS {
+		text = append(text, " bios"...)
+	}
 	if s.Trust.SecureBoot {
 		text = append(text, " secure boot"...)
 	}

@@ -89,6 +89,9 @@ func (s *Server) checkNew(r *http.Request, name string, spec *pact.Spec, start b
 	if err := s.d.Node().CheckCommand(pact.Command{Mode: spec.Mode, MirrorAfterMS: spec.MirrorAfterMS}); err != nil {
 		return a, nil, err // before a restore or clone copies any disks
 	}
+	if err := s.d.Node().CheckLevel(spec.Level()); err != nil {
+		return a, nil, err
+	}
 	byUser := asksAsUser(r)
 	spec.UserFiles = (byUser || spec.UserFiles) && hosting.HasBootFiles(*spec)
 	spec.CDROM = spec.CDROM.NamedBy(byUser)

@@ -89,6 +89,8 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"drills.commands":           map[string][]string{"ready": {"/bin/true"}},
 		"firmware.code":             file("OVMF_CODE_4M.fd"),
 		"firmware.vars":             file("OVMF_VARS_4M.fd"),
+		"firmware.bios":             file("bios-256k.bin"),
+		"firmware.vga_bios":         file("vgabios-ramfb.bin"),
 		"firmware.swtpm":            file("swtpm"),
 		"dataplane.without":         []string{"limits"},
 		"dataplane.delta_cache_mib": 64,

@@ -15,7 +15,7 @@ const (
 var trustOrder = order[*console.Guest]{
 	ID: "trust", Group: hardwareGroup, Title: "Secure Boot and TPM",
 	Notice: "Takes effect after the next stop of %[1]s. Suspend BitLocker first, or it will prompt for the recovery key. A TPM cannot be removed.",
-	fits:   func(g *console.Guest) bool { return g.Spec.Firmware != "" },
+	fits:   func(g *console.Guest) bool { return g.Spec.Firmware == pact.FirmwareUEFI },
 	Fields: []guestField{
 		trustField("secure_boot", "Secure Boot", trustOff, trustOn, func(t pact.Trust) bool { return t.SecureBoot }),
 		trustField("tpm", "TPM", trustOff, trustOn, func(t pact.Trust) bool { return t.TPM }),

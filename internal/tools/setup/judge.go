@@ -230,6 +230,8 @@ func files(c *config.Config) (all []Named) {
 	}
 	add("firmware.code", c.Firmware.Code, aFile, true)
 	add("firmware.vars", c.Firmware.Vars, aFile, true)
+	add("firmware.bios", c.Firmware.BIOS, aFile, true)
+	add("firmware.vga_bios", c.Firmware.VGABIOS, aFile, true)
 	add("firmware.swtpm", c.Firmware.SWTPM, aFile, true)
 	for _, dir := range c.Files.Boot {
 		add("files.boot", dir, aDirectory, true)

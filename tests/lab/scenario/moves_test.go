@@ -170,6 +170,27 @@ func sources(t *testing.T, dir, system, records string) map[string]string {
 	return files
 }
 
+// openForImport is open with qemu-img on host a, which is the first one and has Data.
+func (s *stage) openForImport(o lab.Options) (a, b *lab.Host) {
+	s.Helper()
+	ctx, data := s.Context(), o.Hosts[0].Data
+	qemuImg, err := parts.Tool("qemu-img")
+	s.must("qemu-img is there", err)
+	libraries, err := parts.Libraries(ctx, "", qemuImg)
+	s.must("its libraries are known", err)
+	data["qemu/qemu-img"] = qemuImg
+	for _, l := range libraries {
+		if data["qemu/lib/"+path.Base(l)], err = filepath.EvalSymlinks(l); err != nil {
+			s.Fatal(err)
+		}
+	}
+	s.open(o)
+	a, b = s.lab.Host("a"), s.lab.Host("b")
+	_, err = a.Exec(ctx, "sh", "-c", `printf '#!/bin/sh\nexec /data/qemu/lib/ld-linux-x86-64.so.2 --library-path /data/qemu/lib /data/qemu/qemu-img "$@"\n' >/bin/qemu-img && chmod +x /bin/qemu-img`)
+	s.must("host a has qemu-img", err)
+	return a, b
+}
+
 // A Debian server that ran on another hypervisor moves in: as an OVA with VMDKs, as VHDX disks, and as qcow2 with libvirt's description. It
 // says of itself what it said at home, protected, and after its host has lost power.
 func TestMovesIn(t *testing.T) {
@@ -190,20 +211,7 @@ func TestMovesIn(t *testing.T) {
 
 	data := sources(t, dir, image.Disk, records)
 	s.step("it is there in three formats")
-	qemuImg, err := parts.Tool("qemu-img")
-	s.must("qemu-img is there", err)
-	libraries, err := parts.Libraries(ctx, "", qemuImg)
-	s.must("its libraries are known", err)
-	data["qemu/qemu-img"] = qemuImg
-	for _, l := range libraries {
-		if data["qemu/lib/"+path.Base(l)], err = filepath.EvalSymlinks(l); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.open(lab.Options{Firmware: true, DiskMiB: 8192, Hosts: []lab.HostOptions{{Name: "a", MemoryMiB: 2560, Data: data}, {Name: "b", MemoryMiB: 2560}}})
-	a, b := s.lab.Host("a"), s.lab.Host("b")
-	_, err = a.Exec(ctx, "sh", "-c", `printf '#!/bin/sh\nexec /data/qemu/lib/ld-linux-x86-64.so.2 --library-path /data/qemu/lib /data/qemu/qemu-img "$@"\n' >/bin/qemu-img && chmod +x /bin/qemu-img`)
-	s.must("host a has qemu-img", err)
+	a, b := s.openForImport(lab.Options{Firmware: true, DiskMiB: 8192, Hosts: []lab.HostOptions{{Name: "a", MemoryMiB: 2560, Data: data}, {Name: "b", MemoryMiB: 2560}}})
 
 	disk := func(guest string, n int) string {
 		return fmt.Sprintf("%s/guests/%s/disk%d.raw", lab.StateDir, guest, n)

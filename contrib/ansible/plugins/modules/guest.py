@@ -20,7 +20,7 @@ options:
   force: {description: "With C(stopped) or C(absent): end a running guest at once, as by pulling its plug.", type: bool, default: false}
   clone: {description: The guest to clone. Ignored if the guest exists., type: str}
   hosts: {description: "Hosts that may hold a copy, the first one starts it. For a new guest where the cluster has two: both.", type: list, elements: str}
-  firmware: {description: Boot from the guest's own disk. It can't be changed., type: str, choices: [uefi]}
+  firmware: {description: Boot from the guest's own disk. It can't be changed., type: str, choices: [uefi, bios]}
   kernel: {description: "Or boot this file of the hosts, or C(builtin:ledger). It can't be changed.", type: str}
   initrd: {description: The kernel's initial RAM disk. It can't be changed., type: str}
   cmdline: {description: "The kernel's command line. It can't be changed, and is not logged: it may hold passwords.", type: str}
@@ -176,7 +176,7 @@ def main():
     run(work, dict(
         name=dict(text, required=True), state=dict(text, choices=["present", "started", "protected", "mirrored", "stopped", "absent"], default="present"),
         force=dict(switch, default=False), clone=text, hosts=names,
-        firmware=dict(text, choices=["uefi"]), kernel=text, initrd=text, cmdline=dict(text, no_log=True),
+        firmware=dict(text, choices=["uefi", "bios"]), kernel=text, initrd=text, cmdline=dict(text, no_log=True),
         memory=text, cpus=number, cpu=text, os=dict(text, choices=["linux", "windows"]),
         disks=dict(type="list", elements="dict", options=dict(size=dict(text, required=True), bus=dict(text, choices=["virtio", "nvme"]), serial=text)),
         networks=dict(type="list", elements="dict", options=dict(bridge=dict(text, required=True), vlan=number, mac=text, mtu=number)),
