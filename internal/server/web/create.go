@@ -20,10 +20,10 @@ import (
 // The form of a new guest. What it sends is a pact.Spec, as `pollux guest create` does.
 
 const (
-	bootDisk, bootKernel = "disk", "kernel"
-	startNow             = "yes"
-	anyHost              = "*" // which is no host's name
-	noCopy               = "none (the guest is never protected)"
+	bootDisk, bootBIOS, bootKernel = "disk", "bios", "kernel"
+	startNow                       = "yes"
+	anyHost                        = "*" // which is no host's name
+	noCopy                         = "none (the guest is never protected)"
 )
 
 // lookCreate proposes a guest that fits the hosts.
@@ -83,8 +83,8 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 		}},
 		{Title: "Boot", Inputs: []input{
 			{Name: "os", Label: "Operating system", Value: q.Get("os"), Options: []option{{"", "Linux or other"}, {osWindows, "Windows"}}},
-			{Name: "boot", Label: "Boot from", Value: q.Get("boot"), Options: []option{{bootDisk, "disk or CD-ROM (UEFI)"}, {bootKernel, "a kernel file on the hosts"}}},
-			{Name: "screen", Label: "Screen, keyboard and mouse (always enabled for Windows)", Value: q.Get("screen"), Kind: "check"},
+			{Name: "boot", Label: "Boot from", Value: q.Get("boot"), Options: []option{{bootDisk, "disk or CD-ROM (UEFI)"}, {bootBIOS, "disk or CD-ROM (legacy BIOS)"}, {bootKernel, "a kernel file on the hosts"}}},
+			{Name: "screen", Label: "Screen, keyboard and mouse (always enabled for Windows and BIOS)", Value: q.Get("screen"), Kind: "check"},
 			{Name: "medium", Label: "Installation ISO image", Value: q.Get("medium"), Help: "Same path on each host, such as /srv/debian-12.iso. Empty: none"},
 			{Name: "second", Label: "Second ISO image", Value: q.Get("second"), Help: "For Windows, the virtio driver ISO. Empty: none"},
 			{Name: "secure_boot", Label: "Secure Boot", Value: q.Get("secure_boot"), Kind: "check"},
@@ -205,13 +205,15 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 		s.CDROM.Drive, s.CDROM.Second.Medium = true, medium
 		wrong.add("second", pact.CheckMedium(medium))
 	}
-	s.CDROM = s.CDROM.For(q.Get("os") == osWindows)
+	s.CDROM = s.CDROM.For(q.Get("os") == osWindows || q.Get("boot") == bootBIOS)
 	s.Kernel, s.Initrd, s.Cmdline = text("kernel"), text("initrd"), q.Get("cmdline")
 	switch kernel := q.Get("boot") == bootKernel; {
 	case !kernel && s.Kernel+s.Initrd+s.Cmdline != "":
-		wrong.add("boot", errors.New("UEFI does not use the kernel specified below: select kernel boot, or clear the kernel fields"))
+		wrong.add("boot", errors.New("BIOS or UEFI does not use the kernel specified below: select kernel boot, or clear the kernel fields"))
 	case !kernel:
-		s.Firmware = pact.FirmwareUEFI
+		if s.Firmware = pact.FirmwareUEFI; q.Get("boot") == bootBIOS {
+			s.Firmware = pact.FirmwareBIOS
+		}
 		if len(s.Disks) == 0 && s.CDROM.Medium == "" {
 			wrong.add(numbered("disk", 0), errors.New("nothing to boot from: add a disk or an ISO image"))
 		}
@@ -229,12 +231,15 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 		r.UnprotectedMaxSeconds = int64(minutes)
 	}
 	s.Trust = pact.Trust{SecureBoot: q.Get("secure_boot") != "", TPM: q.Get("tpm") != ""}
+	if s.Firmware == pact.FirmwareBIOS && s.Trust != (pact.Trust{}) {
+		wrong.add("boot", errors.New("a TPM or Secure Boot requires UEFI"))
+	}
 	s.CPU = pact.CPUSpec{Policy: q.Get("cpu"), HyperV: q.Get("os") == osWindows}
 	s.Mode = pact.OutputMode(q.Get("mode")).Stored()
 	s.OnPoweroff = pact.PoweroffPolicy(q.Get("on_poweroff")).Stored()
 	s.Clock, s.OnPanic, s.StartAfter = pact.ClockFor(q.Get("clock"), s.CPU.HyperV), pact.PanicPolicy(q.Get("on_panic")), split(q.Get("start_after"))
 	if s.Screen = q.Get("screen") != "" || s.NeedsScreen(); s.Screen && s.Firmware == "" {
-		wrong.add("screen", errors.New("a screen requires UEFI boot"))
+		wrong.add("screen", errors.New("a screen requires UEFI or BIOS boot"))
 	}
 	return r, rows, wrong
 }

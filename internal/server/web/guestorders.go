@@ -160,7 +160,7 @@ var orders = []order[*console.Guest]{
 			}
 			return r
 		})},
-	{ID: "disk-bus", Group: hardwareGroup, Title: "Disk bus", Notice: "Applies to all disks of %[1]s after its next stop. The guest needs the matching driver to boot.",
+	{ID: "disk-bus", Group: hardwareGroup, Title: "Disk bus", Notice: "Applies to all disks of %[1]s after its next stop. The guest needs the matching driver to boot. In RHEL 9, first remove /etc/lvm/devices/system.devices.",
 		fits:   func(g *console.Guest) bool { return len(g.Spec.Disks) > 0 },
 		Fields: []guestField{{Name: "bus", Label: "Bus", Choices: []string{string(pact.BusVirtio), string(pact.BusNVMe)}, Now: diskBus}},
 		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) console.SetHardwareRequest {
