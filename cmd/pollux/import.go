@@ -36,6 +36,8 @@ type importer struct {
 	macs    map[string]string
 	images  map[string]string
 	kernel  string
+	// firmware replaces that of the description.
+	firmware string
 	// virtioWin is an ISO with drivers.
 	virtioWin string
 	// diskBus is that of all disks.
@@ -84,7 +86,8 @@ needs neither a daemon nor KVM.`,
 	f.StringToStringVar(&o.images, "image", nil, "set a disk's image file: DISK=FILE, using the disk's name in the description")
 	f.StringVar(&o.machine.Machine, "machine", "", "VM to import if the description contains several")
 	f.StringVar(&o.machine.Configuration, "configuration", "", "deployment configuration if the OVF offers several (default: the OVF's)")
-	f.StringVar(&o.kernel, "kernel", "", "boot this kernel with the description's initrd and command line, for disks without a UEFI boot loader")
+	f.StringVar(&o.kernel, "kernel", "", "boot this kernel with the description's initrd and command line, for disks without a boot loader")
+	f.StringVar(&o.firmware, "firmware", "", "boot with uefi or bios (default: from the source VM)")
 	virtioWinFlag(f, &o.virtioWin)
 	f.Var(&o.diskBus, "disk-bus", "disk bus: virtio, or nvme, for which Windows has a built-in driver")
 	o.settings.importFlags(f)

@@ -12,7 +12,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 )
 
 // describedIn finds the one description in a folder, as exports often are. Any other path stays as it is.
@@ -88,7 +87,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		to = *o.host
 	}
 	var steps []string
-	bios := "A generation 1 VM boots with a BIOS and needs an EFI partition first"
+	bios := "A generation 1 VM needs --firmware bios"
 	create := []string{"pollux", "guest", "create", name, "--firmware", "uefi", "--memory", "SIZE", "--cpus", "NUMBER"}
 	if o.virtioWin != "" {
 		create = append(create, "--os", "windows")
@@ -104,7 +103,8 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 					size = fmt.Sprint(i.SizeBytes)
 				}
 				if boot, err := diskimage.FindBoot(ctx, d, diskimage.Options{}); err == nil && boot == diskimage.BootsNoEFI && len(steps) == 1 {
-					bios = fmt.Sprintf("%s has no EFI partition. If it is the boot disk: %s", d, domain.BootAdvice(""))
+					bios = d + " has no EFI partition, so it boots with a BIOS"
+					create[slices.Index(create, "--firmware")+1] = "bios"
 				}
 				create = append(create, "--disk", "size="+size)
 			}

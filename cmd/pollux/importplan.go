@@ -59,19 +59,15 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	}
 	if o.kernel != "" {
 		m.spec.Kernel = o.kernel
-		m.left = slices.DeleteFunc(m.left, func(l domain.Left) bool { return l.What == domain.BIOSBoot })
-	}
-	if m.spec.Kernel == "" {
-		m.spec.Firmware = pact.FirmwareUEFI
-		m.spec.Trust = pact.Trust{SecureBoot: d.SecureBoot && d.Firmware, TPM: d.TPM}
-	}
-	if err := o.settings.over(&m.spec, o.given); err != nil {
-		return nil, err
 	}
 	if err := o.planDisks(ctx, m, d.Disks, archive); err != nil {
 		return nil, err
 	}
-	m.refused = m.planBoot(ctx)
+	m.planBoot(ctx, d, o.firmware)
+	if err := o.settings.over(&m.spec, o.given); err != nil {
+		return nil, err
+	}
+	m.refused = m.checkBoot(ctx, d)
 	if pact.Bus(o.diskBus) == pact.BusNVMe {
 		m.left = d.OnNVMe(m.left)
 	}
@@ -304,7 +300,10 @@ func cardName(number int) string { return fmt.Sprintf("enp0s%d", number+1) }
 // show tells a person what the guest gets, and what is different there.
 func (m *move) show(w io.Writer, name string) {
 	s := m.spec
-	boots := "disk (UEFI)"
+	boots := "disk (" + strings.ToUpper(s.Firmware) + ")"
+	if s.Trust.SecureBoot || s.Trust.TPM {
+		boots += ", with " + s.Trust.Words()
+	}
 	if s.Kernel != "" {
 		boots = "kernel " + s.Kernel
 	}

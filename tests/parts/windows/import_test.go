@@ -226,7 +226,7 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 		},
 		"Server 2012 R2 in small letters, BIOS, a service without its file": {
 			phony{build: "9600", spell: strings.ToLower, mbr: true, system: service(inStore)},
-			outcome{release: "2k12R2", system: noOverride}, "Trusted Publishers(?s).*mbr2gpt",
+			outcome{release: "2k12R2", system: noOverride}, "Trusted Publishers(?s).*--firmware bios",
 		},
 		"Server 2016 on a compressed volume": {
 			phony{build: "14393", loaders: bothLoaders, compressed: true},

@@ -17,6 +17,7 @@ type Boot string
 
 const (
 	BootsEFI   Boot = "efi"   // a partition that can have a boot loader for it
+	BootsBoth  Boot = "both"  // that, and boot code for a BIOS
 	BootsNoEFI Boot = "none"  // partitions, and none of them is for it
 	BootsEmpty Boot = "empty" // nothing at all, as on a new disk
 )
@@ -86,6 +87,10 @@ func findBoot(head []byte) Boot {
 		return BootsEmpty
 	}
 	if slices.ContainsFunc(partitions(head), func(p Partition) bool { return p.Use == ForEFI }) {
+		const bootCode = 440 // bytes at the start of an MBR
+		if !blockfile.IsZero(head[:bootCode]) {
+			return BootsBoth
+		}
 		return BootsEFI
 	}
 	if hasBootSector(head) && lastPartition(head[:SectorBytes]) == 0 && (string(head[54:57]) == "FAT" || string(head[82:85]) == "FAT") {

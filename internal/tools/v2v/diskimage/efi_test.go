@@ -41,6 +41,7 @@ func TestFindBoot(t *testing.T) {
 		want Boot
 	}{
 		"Windows with UEFI":       {table(512, efiPartition), BootsEFI},
+		"GRUB for both":           {append([]byte{0xeb, 0x63}, table(512, efiPartition)[2:]...), BootsBoth},
 		"large sectors":           {table(4096, efiPartition), BootsEFI},
 		"a GPT for a BIOS":        {table(512, linux), BootsNoEFI},
 		"Windows with a BIOS":     {old(0x07), BootsNoEFI},

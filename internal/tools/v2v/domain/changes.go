@@ -24,12 +24,17 @@ var (
 		Windows: "no Windows guest has been tested yet. Import a copy first, test all of its functions, and keep the source VM",
 	}
 	biosBoot = Change{
-		What: BIOSBoot,
-		Windows: "the guest boots with UEFI and needs an EFI partition. " +
+		What:    BIOSBoot,
+		Windows: "the guest boots with SeaBIOS, from its first disk only, and has neither Secure Boot nor a TPM",
+		Linux:   "the guest boots with SeaBIOS, from its first disk only",
+	}
+	toUEFI = Change{
+		What: "conversion to UEFI",
+		Windows: "`--firmware uefi` needs an EFI partition. " +
 			"In the source VM, run `mbr2gpt /convert /allowFullOS` (included in Windows 10 and Server 2019; " +
 			"for Server 2016, run it from their installation ISO), switch the firmware to UEFI, boot once, shut down, and import again",
-		Linux: "the guest boots with UEFI, from EFI/BOOT/BOOTX64.EFI on an EFI partition. " +
-			"In the source VM, create that partition, mount it on /boot/efi, and run `grub-install --target=x86_64-efi --removable`. Or specify a kernel with --kernel",
+		Linux: "`--firmware uefi` needs EFI/BOOT/BOOTX64.EFI on an EFI partition. " +
+			"In the source VM, create that partition, mount it on /boot/efi, and run `grub-install --target=x86_64-efi --removable`",
 	}
 	bootLoader = Change{
 		What: "UEFI variables",
@@ -69,7 +74,7 @@ var (
 	screen = Change{
 		What:    "screen",
 		Windows: "the guest has a basic screen of at most 1024 by 768 pixels, for installation and repair. For daily work, enable Remote Desktop before migrating",
-		Linux:   "the guest has no screen unless you use `--screen`. Access it over the network, or on the serial console if the kernel has `console=ttyS0`",
+		Linux:   "the guest has no screen unless it boots with a BIOS or you use `--screen`. Access it over the network, or on the serial console if the kernel has `console=ttyS0`",
 	}
 	repairMenu = Change{
 		What: "automatic repair",
@@ -93,15 +98,18 @@ var (
 )
 
 // plainScreen is said of a machine's graphics card, and of how its picture is served.
-const plainScreen = "the guest has a basic screen only if it runs Windows or you use `--screen`"
+const plainScreen = "the guest has a basic screen only if it runs Windows, boots with a BIOS, or you use `--screen`"
 
 // Changes are all of them, in the order of the manual.
 func Changes() []Change {
-	return []Change{newSystem, biosBoot, bootLoader, diskDriver, nvmeDriver, viostorVersion, moreDisks, netDriver, screen, usbDevice, repairMenu, wholeShutdown, activation}
+	return []Change{newSystem, biosBoot, toUEFI, bootLoader, diskDriver, nvmeDriver, viostorVersion, moreDisks, netDriver, screen, usbDevice, repairMenu, wholeShutdown, activation}
 }
 
-// BootAdvice says what becomes of a machine that boots through a BIOS.
-func BootAdvice(system string) string { return biosBoot.in(system) }
+// BootAdvice says how a machine that boots through a BIOS is converted to UEFI.
+func BootAdvice(system string) string { return toUEFI.in(system) }
+
+// WithBIOS is the note for a guest that boots through a BIOS.
+func (d *Domain) WithBIOS() Left { return Left{What: biosBoot.What, Why: biosBoot.in(d.System)} }
 
 // WithDiskDriver is what is left of a list where Windows is given its disk driver.
 func WithDiskDriver(left []Left) []Left {
@@ -166,7 +174,7 @@ func (d *Domain) tellChanges() {
 		}
 	}
 	if !d.Firmware && d.Kernel == "" {
-		told = slices.Insert(told, 0, biosBoot) // it decides whether the guest starts at all
+		told = slices.Insert(told, 0, biosBoot)
 	}
 	for i, c := range told {
 		d.Left = slices.Insert(d.Left, i, Left{What: c.What, Why: c.in(d.System)})

@@ -269,7 +269,7 @@ func (d *Domain) check() error {
 	const unit = 1 << 20 // as QEMU rounds it
 	d.MemoryBytes = (d.MemoryBytes + unit - 1) / unit * unit
 	if least := uint64(64 << 20); d.Kernel == "" && d.MemoryBytes < least {
-		d.leave("memory", "%d MiB is barely enough to boot with UEFI: check the unit", d.MemoryBytes>>20)
+		d.leave("memory", "%d MiB is barely enough to boot: check the unit", d.MemoryBytes>>20)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
 )
 
@@ -40,7 +39,7 @@ func (m *Medium) mendLoader(ctx context.Context, disk io.ReaderAt, table []diski
 			return nil
 		}
 	}
-	c.tell("boot loader", "this disk has no UEFI boot loader. Unless another disk has one, note that %s", domain.BootAdvice(domain.Windows))
+	c.tell("boot loader", "this disk has no UEFI boot loader. Unless another disk has one, the guest boots only with `--firmware bios`")
 	return nil
 }
 

@@ -20,7 +20,7 @@ type release struct {
 	name   string
 }
 
-// releases has the newest first. Older ones than these boot through UEFI only with a graphics card's BIOS.
+// releases has the newest first. Older ones than these have no DriverDatabase.
 var releases = []release{
 	{true, 26100, "2k25", "Windows Server 2025"}, {true, 20348, "2k22", "Windows Server 2022"}, {true, 17763, "2k19", "Windows Server 2019"},
 	{true, 14393, "2k16", "Windows Server 2016"}, {true, 9600, "2k12r2", "Windows Server 2012 R2"}, {true, 9200, "2k12", "Windows Server 2012"},
@@ -34,7 +34,7 @@ func releaseOf(processor, productType, build string) (release, error) {
 		return release{}, errors.New("the registry contains no Windows version: check that the source VM boots")
 	}
 	if !strings.EqualFold(processor, "AMD64") {
-		return release{}, fmt.Errorf("this Windows is for %s, but the guest's firmware boots only AMD64", plain.Text(processor[:min(len(processor), 20)]))
+		return release{}, fmt.Errorf("this Windows is for %s, but drivers are injected only for AMD64", plain.Text(processor[:min(len(processor), 20)]))
 	}
 	server := !strings.EqualFold(productType, "WinNT")
 	i := slices.IndexFunc(releases, func(r release) bool { return r.server == server && r.build <= n })
