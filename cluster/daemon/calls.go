@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/host/support"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -48,6 +49,7 @@ func (d *Daemon) calls() []call {
 		{backupjobs.DirectoryCall, everyMember, d.guests.Backups.AnswerDirectory},
 		{backupjobs.MountCall, everyMember, d.guests.Backups.AnswerMount},
 		{"survey", everyMember, d.preflight.Answer},
+		{support.Call, everyMember, d.answerSupport},
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not

@@ -29,6 +29,7 @@ var asked = map[string]string{
 	"disk-job": "host witness", // an operator's restore, clone or snapshot
 	"events":   "host witness", // a page of its event log
 	"survey":   "host witness",
+	"support":  "host witness", // its logs and configuration, without secrets
 	"clock":    "host witness",
 	"gauge":    "host", // to measure a replication link
 

@@ -52,6 +52,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/seal/notary"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/logging"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/scheduler"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -65,6 +66,8 @@ type Daemon struct {
 	role    pki.Role
 	version string
 	log     *zap.Logger
+	// recentLog is the end of log, for support bundles.
+	recentLog *logging.Recent
 
 	audit     *audit.Log
 	id        *pki.Identity
@@ -135,8 +138,9 @@ type Daemon struct {
 // Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
 // guests can run here.
 func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, log *zap.Logger) (*Daemon, error) {
+	log, recentLog := logging.Remember(log)
 	d := &Daemon{
-		cfg: cfg, name: cfg.Name, role: role, version: version, log: log,
+		cfg: cfg, name: cfg.Name, role: role, version: version, log: log, recentLog: recentLog,
 		roster: make(chan struct{}, 1), records: records.New(log),
 		givenUp: make(chan error, 2), stalled: make(chan error, 1), load: watch.NewLoad("/proc", "/sys"),
 	}

@@ -150,6 +150,7 @@ var examples = map[string][]string{
 	"member revoke":         {"pollux member revoke b"},
 	"openapi":               {"pollux openapi > pollux-api.json"},
 	"placement on":          {"pollux placement on --patience 30m"},
+	"support-bundle":        {"pollux support-bundle", "pollux support-bundle /root/b.tar.gz --member b"},
 	"qualify": {
 		"pollux qualify --report /root/qualification-a.html",
 		`pollux qualify --accept clock.synchronized="no NTP server, set monthly"`,

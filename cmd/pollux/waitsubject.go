@@ -49,21 +49,22 @@ var clusterWaits = map[string]string{
 
 // localWaits is the same for commands that may work without a daemon. It also applies to their dry runs.
 var localWaits = map[string]string{
-	"disk check":   "{1} to be checked",
-	"disk create":  "{1} to be created",
-	"disk export":  "{1} to be exported to {2}",
-	"disk import":  "{1} to be imported to {2}",
-	"disk info":    "{1} to be read",
-	"disk resize":  "{1} to be resized",
-	"events":       "the event logs to be read",
-	"evidence":     "the records of {guest} to be read",
-	"guest import": "the source VM in {2} and its disks to be read",
-	"init":         "the cluster's keys and state to be written",
-	"join":         "the cluster to admit this machine",
-	"qualify":      "the qualification checks to finish",
-	"recover":      "this member's Raft state to be checked and recovered",
-	"report":       "the availability records to be read",
-	"setup":        "this machine to be checked and its daemon to join the cluster",
+	"disk check":     "{1} to be checked",
+	"disk create":    "{1} to be created",
+	"disk export":    "{1} to be exported to {2}",
+	"disk import":    "{1} to be imported to {2}",
+	"disk info":      "{1} to be read",
+	"disk resize":    "{1} to be resized",
+	"events":         "the event logs to be read",
+	"evidence":       "the records of {guest} to be read",
+	"guest import":   "the source VM in {2} and its disks to be read",
+	"init":           "the cluster's keys and state to be written",
+	"join":           "the cluster to admit this machine",
+	"qualify":        "the qualification checks to finish",
+	"recover":        "this member's Raft state to be checked and recovered",
+	"report":         "the availability records to be read",
+	"support-bundle": "the members to collect their logs",
+	"setup":          "this machine to be checked and its daemon to join the cluster",
 }
 
 // withoutNotice are daemons and their helpers, consoles, commands that narrate their own progress, and those that only print.

@@ -55,6 +55,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Guest]("/api/v1/guests/{name}", everyUser, s.guest, "Show a guest"),
 		get[console.Series]("/api/v1/guests/{name}/series", everyUser, s.series, "Show a guest's load history and replication overhead", query[int]("minutes", "period in minutes: default 60, at most 30 days")),
 		get[console.Series]("/api/v1/members/{name}/series", everyUser, s.hostSeries, "Show a host's load history", query[int]("minutes", "period in minutes: default 60, at most 30 days")),
+		get[console.Support]("/api/v1/members/{name}/support", admins, s.support, "Collect a member's configuration, logs and hardware for a support bundle"),
 		get[console.Load]("/api/v1/load", everyUser, s.load, "Show the load of hosts and their guests", query[string]("host", "only this host"), query[int]("minutes", "average over this many minutes, at most 30 days; default: the last few seconds")),
 		get[console.Timeline]("/api/v1/guests/{name}/timeline", everyUser, s.timeline, "Show a guest's state history", query[int]("hours", "period in hours: default 24, at most 31 days")),
 		get[console.Story]("/api/v1/guests/{name}/story", readers, s.story, "Explain a guest's last state change"),

@@ -144,6 +144,8 @@ var seen = map[string]string{
 		readiness.Guest: Name Sentence State
 		readiness.Host: Moves Name Sentence
 		readiness.Loss: Alone Guests Member Restarts Sentence
+		hostinfo.Support: Missing
+		hostinfo.SupportFile: Name Text
 		hostinfo.FileSystem: For Path`,
 	"operators": `
 		alarms.Alarm: Detail
@@ -164,6 +166,8 @@ var looks = map[string]any{
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 
 	"GET /api/v1/sites": []console.Site{},
+
+	"GET /api/v1/members/{name}/support": console.Support{},
 
 	"GET /api/v1/guests/{name}/screen":     console.ScreenPicture{},
 	"GET /api/v1/guests/{name}/screenshot": struct{}{}, // a picture

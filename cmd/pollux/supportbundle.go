@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/cluster/host/support"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/server/api"
+	"github.com/pollux-ha/pollux/internal/tools/bundle"
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/cpu/profile"
+)
+
+func (p *program) supportBundleCommand() *cobra.Command {
+	var configPath string
+	var members []string
+	cmd := &cobra.Command{
+		Use:   "support-bundle [FILE]",
+		Short: "Write a diagnostics archive of all members for a bug report",
+		Long: `Writes a tar.gz archive with the cluster's status and each member's version, configuration, logs and hardware. The
+default FILE is pollux-support-TIME.tar.gz. An existing file is not overwritten, and nothing is uploaded.
+
+The archive has no keys, passwords, tokens or guest data, which includes serial consoles, kernel command lines and
+notes. It does have names, addresses, paths and serial numbers.
+
+It needs no quorum. If the local daemon is down, it collects this machine's files as found by --config. Whatever is
+missing is printed and listed in the archive's README.txt; the exit code is still 0. With --api it needs an
+administrator's token.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			root := "pollux-support-" + time.Now().UTC().Format("20060102T150405Z")
+			path := root + ".tar.gz"
+			if len(args) > 0 {
+				path = args[0]
+			}
+			o := bundle.Options{Client: p.client(), Version: programVersion(), Members: members, AsViewer: api.AsViewer}
+			if p.remote == nil {
+				o.Extra = kvmProfile()
+				o.Local = func(ctx context.Context) (string, hostinfo.Support) { return localSupport(ctx, configPath) }
+			}
+			result, err := writeBundle(cmd.Context(), path, root, o)
+			if errors.Is(err, bundle.ErrNoMember) {
+				return usagef("--member: %w; `pollux status` lists the members", err)
+			}
+			if err != nil {
+				return err
+			}
+			answer := struct {
+				File string `json:"file"`
+				bundle.Result
+			}{path, result}
+			return p.write(cmd.OutOrStdout(), answer, func(w io.Writer) {
+				for _, what := range result.Missing {
+					fmt.Fprintln(w, "missing:", plain.Text(what))
+				}
+				fmt.Fprintf(w, "wrote %s (members: %s)\n", plain.Text(path), strings.Join(result.Members, ", "))
+			})
+		},
+	}
+	configFlag(cmd, &configPath)
+	cmd.Flags().StringSliceVar(&members, "member", nil, "collect only from these members (default: all)")
+	return p.withOutput(cmd)
+}
+
+// writeBundle creates the file, and removes it if the bundle is not completed.
+func writeBundle(ctx context.Context, path, root string, o bundle.Options) (bundle.Result, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return bundle.Result{}, usagef("%s already exists: choose another file name", path)
+	}
+	if err != nil {
+		return bundle.Result{}, err
+	}
+	result, err := bundle.Write(ctx, f, root, o)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return result, errors.Join(err, os.Remove(path))
+	}
+	return result, nil
+}
+
+// localSupport collects this machine's part without its daemon.
+func localSupport(ctx context.Context, configPath string) (string, hostinfo.Support) {
+	cfg, err := support.LoadConfig(configPath)
+	part := support.Collect(ctx, cfg, programVersion(), nil)
+	if err != nil {
+		part.Missing = append(part.Missing, "configuration: "+err.Error())
+	}
+	return cfg.Name, part
+}
+
+// kvmProfile is what `pollux qualify --profile` prints.
+func kvmProfile() (part hostinfo.Support) {
+	const name = "kvm-profile.txt"
+	found, err := vmm.Profile()
+	if found != nil {
+		var text strings.Builder
+		err = errors.Join(err, profile.Write(&text, found))
+		part.Files = []hostinfo.SupportFile{{Name: name, Text: text.String()}}
+	}
+	if err != nil {
+		part.Missing = []string{name + ": " + err.Error()}
+	}
+	return part
+}
