@@ -139,7 +139,7 @@ func TestTextInVideoMemory(t *testing.T) {
 	if !draw() || pixel(16, 0) != 0xffff55 || m.In(portCRTC+1, 1) != 80 {
 		t.Error("the text has not scrolled")
 	}
-	if m.In(portVGAStatus, 1) == m.In(portVGAStatus, 1) {
+	if first := m.In(portVGAStatus, 1); first == m.In(portVGAStatus, 1) {
 		t.Error("a program would wait for the retrace for ever")
 	}
 	if m.RAM().Write(biosVideoMode, []byte{0xff}); draw() {

@@ -40,7 +40,7 @@ func missingSecureBoot(f config.Firmware, s pact.Spec) error {
 	path := cmp.Or(f.Code, config.DefaultFirmwareCode)
 	file, err := os.Open(path)
 	if err != nil {
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	defer file.Close()
 	code, err := io.ReadAll(io.LimitReader(file, pact.FirmwareBytes))
