@@ -117,6 +117,12 @@ func TestVLAN(t *testing.T) {
 	s.await("the guest's address was known", shown)
 	s.must("on lan, VLAN 20; IP 10.77.0.10", "status")
 
+	s.must("", "drill", append(drillOptions, "--probe", "tcp:6379")...)
+	s.must("", "clone", "copy", "--bridge", "lan/50")
+	if clone, err := stage.Node("w").Client().Guest(t.Context(), "copy"); err != nil || clone.Spec.Nets[0].Network() != "lan/50" {
+		t.Fatalf("the clone: %+v, %v", clone, err)
+	}
+	s.must("", "set", "--mode", "lockstep")
 	s.must("", "set", "--add-net", "lan,vlan=40")
 	awaitDevices(t, stage)
 	follow := func(vlan uint32) {
