@@ -165,8 +165,8 @@ func (p *planter) plantFiles() {
 	found := 0
 	for _, member := range []string{"a", "b", "w"} {
 		for _, dir := range []string{"pki", "keys"} {
-			filepath.WalkDir(filepath.Join(p.stage.Node(member).Config.StateDir, dir), func(path string, e fs.DirEntry, err error) error {
-				if err != nil || !e.Type().IsRegular() || dir == "pki" && !strings.Contains(e.Name(), "key") {
+			filepath.WalkDir(filepath.Join(p.stage.Node(member).Config.StateDir, dir), func(path string, e fs.DirEntry, _ error) error {
+				if e == nil || !e.Type().IsRegular() || dir == "pki" && !strings.Contains(e.Name(), "key") {
 					return nil
 				}
 				text := p.read(path)

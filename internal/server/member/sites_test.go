@@ -127,6 +127,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	app, data := spec(), make([]byte, 4<<20)
 	rand.Read(data)
 	app.StartAfter, app.Disks[0].SizeBytes, app.Nets = []string{"g"}, uint64(len(data)), []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}
+	app.Nets = append(app.Nets, pact.NetSpec{MAC: "52:54:00:00:00:02", Bridge: "lan", VLAN: 20}, pact.NetSpec{MAC: "52:54:00:00:00:03", Bridge: "lan", VLAN: 30})
 	p.a.make("app", app, protectedBy("a", "b"))
 	p.ok(nil, os.WriteFile(filepath.Join(p.dir, backupHolds+"app"), data, 0o600))
 	plan := *p.sees("its plan", func(*console.Backups) bool { return true }).Plan
@@ -248,7 +249,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	if bare, err := c.client.TakeOverSite(ctx, "north", order); err != nil || !strings.Contains(bare.Guests[0].Error, "its bridge lan") {
 		t.Errorf("without bridges: %+v, %v", bare, err)
 	}
-	order.DryRun, order.Bridges = false, map[string]string{"lan": "lan2"}
+	order.DryRun, order.Bridges = false, map[string]string{"lan": "lan2", "lan/30": "lan/130"}
 	says(t, "without a word", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeNeedsConfirmation, "is off")
 	says(t, "at the sender", second(p.w.client.TakeOverSite(ctx, "south", order)), console.CodeRefused, "run this command there")
 	order.Confirm = "north"
@@ -258,6 +259,9 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	}
 	c.finds("g", "it runs", func(g *console.Guest) bool { return g.Primary == "c" })
 	restored := c.finds("app", "it is to run", func(g *console.Guest) bool { return g.Desired == pact.DesiredRunning })
+	if nets := restored.Spec.Nets; nets[1].Network() != "lan2/20" || nets[2].Network() != "lan/130" {
+		t.Errorf("its VLANs: %+v", nets)
+	}
 	if s := restored.Spec; s.Nets[0].Bridge != "lan2" || s.Nets[0].MAC != app.Nets[0].MAC || !slices.Equal(s.StartAfter, app.StartAfter) {
 		t.Errorf("%+v", s)
 	}

@@ -23,7 +23,9 @@ func parseVLAN(text string) (int, error) {
 func setNetworks(g *console.Guest, q *formValues, h *pact.Hardware) {
 	for i, network := range q.list("bridges") {
 		n := pact.NetSpec{MAC: mac.New().String()}
-		q.err = cmp.Or(q.err, n.MoveTo(network))
+		if err := n.MoveTo(network); err != nil {
+			q.reject("%s", err.Error())
+		}
 		if i >= len(g.Spec.Nets) {
 			h.AddCards = append(h.AddCards, n)
 			continue
