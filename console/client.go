@@ -168,7 +168,10 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 // send is do with headers of its own.
 func (c *Client) send(ctx context.Context, method, path string, header http.Header, body any) (*http.Response, error) {
 	var r io.Reader
-	if body != nil {
+	contentType := "application/json"
+	if file, ok := body.(octetStream); ok {
+		r, contentType = file, "application/octet-stream"
+	} else if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
 			return nil, Errorf(CodeInvalid, "encode the request: %v", err)
@@ -187,7 +190,7 @@ func (c *Client) send(ctx context.Context, method, path string, header http.Head
 		req.Header.Set(OperatorHeader, url.QueryEscape(c.operator))
 	}
 	if body != nil {
-		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", contentType)
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {

@@ -15,6 +15,8 @@ type Files struct {
 	Boot []string `toml:"boot,omitempty"`
 	// Dumps are the directories that guests' memory is dumped to. Left out: all but those of the system.
 	Dumps []string `toml:"dumps,omitempty"`
+	// ImageReserveMiB is the free space in state_dir that library images never take. 0: all that the guests' disks can still grow by.
+	ImageReserveMiB uint32 `toml:"image_reserve_mib,omitempty"`
 }
 
 const maxFileDirs = 64 // of one kind
@@ -60,3 +62,6 @@ func (c Config) BootFiles(guest string, byUser bool) hostfile.Rules {
 func (c Config) DumpTargets() hostfile.Targets {
 	return hostfile.Targets{Dirs: c.Files.Dumps, Closed: []string{c.StateDir, c.RunDir}}
 }
+
+// LibraryDir has this host's copies of library images.
+func (c Config) LibraryDir() string { return filepath.Join(c.StateDir, "image-library") }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
+	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/support"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
@@ -56,6 +57,8 @@ func (d *Daemon) calls() []call {
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
+		{library.ReadCall, hostsOnly, d.guests.Library.AnswerRead},
+		{library.ProgressCall, everyMember, d.guests.Library.AnswerProgress},
 		{restores.Call, everyMember, d.guests.DiskJobs.Answer},
 		{restores.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
 		{notary.HeadsCall, everyMember, d.notary.AnswerHeads},

@@ -38,6 +38,9 @@ var asked = map[string]string{
 
 	"refresh-tracking": "host",
 
+	"image-read":     "host", // a witness stores no images
+	"image-progress": "host witness",
+
 	"contacts": "host witness",
 	"renew":    "host witness", // a certificate, for whoever asks and nobody else
 	"propose":  "host witness", // a log entry; consensus judges by who has signed it

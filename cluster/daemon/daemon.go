@@ -161,9 +161,10 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 	})
 	d.keepers = keeper.New(keeper.Parts{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
-		IsUp:     func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
-		Keys:     func() encryption.Keys { return d.keyring.Keys() },
-		BootHold: func(a pact.Assignment) string { return d.guests.Sites.BootHold(a) },
+		IsUp:      func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		Keys:      func() encryption.Keys { return d.keyring.Keys() },
+		BootHold:  d.bootHold,
+		ImagePath: func(name string) (string, error) { return d.guests.Library.Path(name) },
 	})
 	if err := d.open(cpu); err != nil {
 		d.cancel()
@@ -352,6 +353,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
 		go d.offers.Run(d.ctx, d.placer.IsPool) // nobody waits for its end: a file system may hang
+		go d.guests.Library.Run(d.ctx)          // likewise
 		d.tasks.Begin(d.guests.Trials.Watch)
 		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Places.CarryOutMoves(d.ctx) })

@@ -11,12 +11,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 // Guests are the parts that carry out what operators order about guests.
@@ -40,6 +42,7 @@ type Guests struct {
 
 	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
 	Catalog   *catalog.Catalog      // lists and verifies their restore points
+	Library   *library.Library      // has their ISO images
 }
 
 // newGuests makes the parts, once there is a node.
@@ -62,9 +65,12 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Catalog.AddSource(g.Backups.Locations)
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
 	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Library = library.New(library.Parts{
+		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, FileSystems: d.monitor.FileSystems, Changed: d.keepers.ImageChanged,
+	})
 	g.Hosts = hosting.New(hosting.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
-		Processors: g.Processors, Quarantine: d.quarantine,
+		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library,
 	})
 	parts := guests.Parts{
 		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Orders: g.Orders, Hosts: g.Hosts,
@@ -89,4 +95,12 @@ func (d *Daemon) newGuests() (g Guests) {
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,
 	})
 	return g
+}
+
+// bootHold returns why a guest must not boot here yet, or "".
+func (d *Daemon) bootHold(a pact.Assignment) string {
+	if why := d.guests.Library.BootHold(a); why != "" {
+		return why
+	}
+	return d.guests.Sites.BootHold(a) // last, because it takes an answer of "" for a boot
 }

@@ -265,7 +265,7 @@ func (s *Places) facts(ctx context.Context, a pact.Assignment, m Move) (f move.F
 	}
 	if f.Copy != nil && f.Copy.To == f.Taker {
 		trouble = cmp.Or(f.Copy.Error, trouble)
-		f.Busy = f.Copy.Ready && s.p.replicaBusy(ctx, a, m.From)
+		f.Busy = f.Copy.Ready && (s.p.replicaBusy(ctx, a, m.From) || s.p.Hosts.FetchesMedia(ctx, m.To, a))
 	}
 	return f, taker, trouble
 }

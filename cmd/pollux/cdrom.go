@@ -14,8 +14,8 @@ func (p *program) guestCDROMCommand() *cobra.Command {
 	var o order
 	var eject bool
 	var r console.SetCDROMRequest
-	cmd := p.mutation("cdrom", "Insert or eject an ISO image", `Changes the media in a guest's CD-ROM drive. The guest may be running, but should unmount the old image first. The same
-image must exist at the same path on all hosts of the guest.
+	cmd := p.mutation("cdrom", "Insert or eject an ISO image", `Changes the media in a guest's CD-ROM drive. The guest may be running, but should unmount the old image first. FILE is
+library:NAME for an image from "pollux image upload", or a path that has the same image on all hosts of the guest.
 
 If the guest was created without --cdrom, stop it and run this command to add the drive. The sata bus, the default for
 Windows guests, has two drives.`, &o, false,

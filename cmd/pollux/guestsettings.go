@@ -18,7 +18,7 @@ import (
 
 const (
 	objectiveHelp = "protection objective: maximum unprotected time per month, e.g. 30m/month, or none"
-	cdromHelp     = "ISO image for the CD-ROM drive, present on all hosts of the guest, or none for an empty drive; repeat for a second drive"
+	cdromHelp     = "ISO image for the CD-ROM drive: library:NAME, a path on all hosts of the guest, or none for an empty drive; repeat for a second drive"
 )
 
 // guestSettings are the options of a guest that have nothing to do with where it comes from. `guest create` and `guest import` have them.

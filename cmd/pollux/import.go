@@ -297,6 +297,9 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 			return nil, fmt.Errorf("%s already exists, possibly from an earlier guest of this name: move it away", target)
 		}
 		images[i] = diskimage.Several{Image: from.source, Path: target, Options: diskimage.Options{Format: from.format, Member: from.member, Manifest: m.manifest}}
+		if m.progress != nil {
+			images[i].Options.Progress = func(done, total int64) { m.progress(i, done, total) }
+		}
 		if from.source != "" { // otherwise it begins empty, and is made by the first start
 			some = append(some, images[i])
 		}

@@ -33,6 +33,8 @@ type move struct {
 	done      []domain.Left
 	// refused is why the guest would never boot. A dry run only tells it.
 	refused error
+	// progress is told how far the conversion of a disk is; nil: only a terminal is.
+	progress func(disk int, done, total int64)
 }
 
 // image is where a disk of the guest comes from.

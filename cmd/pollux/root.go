@@ -118,7 +118,7 @@ Results go to standard output and errors to standard error.
 	root.PersistentFlags().StringVar(&p.socket, "socket", socket, "Unix socket of the daemon; also set by "+socketVariable)
 	root.PersistentFlags().StringVar(&p.api, "api", os.Getenv(apiVariable), "connect to a remote member's API with a user token: NAME@ADDRESS:PORT; also set by "+apiVariable)
 	root.PersistentFlags().StringVar(&p.apiToken, "api-token-file", os.Getenv(apiTokenVariable), "file with the user's token, - for standard input; also set by "+apiTokenVariable)
-	addGroup(root, "Guests and data", p.guestCommand(), p.diskCommand(), p.backupCommand(), p.siteCommand(), p.encryptionCommand())
+	addGroup(root, "Guests and data", p.guestCommand(), p.diskCommand(), p.imageCommand(), p.backupCommand(), p.siteCommand(), p.encryptionCommand())
 	addGroup(root, "Monitoring", p.statusCommand(), p.alarmCommand(), p.alertCommand(), p.tasksCommand(), p.loadCommand(),
 		p.whyCommand(), p.eventsCommand(), p.reportCommand(), p.evidenceCommand(), p.supportBundleCommand())
 	addGroup(root, "Installation", p.setupCommand(), p.initCommand(), p.joinCommand(), p.tokenCommand(), p.witnessCommand(), p.roleCommand())
@@ -126,7 +126,7 @@ Results go to standard output and errors to standard error.
 		p.userCommand(), p.certCommand(), p.cpuCommand(), p.upgradeCommand(), p.placementCommand())
 	addGroup(root, "Testing", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
 	root.AddCommand(p.versionCommand(), openAPICommand())
-	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), newMinderCommand(), manPagesCommand())
+	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), newMinderCommand(), importImageCommand(), manPagesCommand())
 	p.addHabits(root)
 	p.completeNames(root)
 	p.addHelp(root)

@@ -41,6 +41,7 @@ var clusterWaits = map[string]string{
 	"guest switchover":      "{guest} to switch over",
 	"host maintenance on":   "the guests to leave host {1}",
 	"host-shutdown":         "this host's guests to move or shut down",
+	"image upload":          "{1} to be uploaded",
 	"member replace":        "the guests of {1} to move to {2}",
 	"site send":             "site {1} to respond",
 	"site takeover":         "the guests of site {1} to be restored and started",
@@ -69,7 +70,7 @@ var localWaits = map[string]string{
 
 // withoutNotice are daemons and their helpers, consoles, commands that narrate their own progress, and those that only print.
 var withoutNotice = []string{
-	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "demo agent", "demo keeper", "qualify guest",
+	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "import-image", "demo agent", "demo keeper", "qualify guest",
 	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify",
 	"encryption new-key", "man-pages", "openapi", cobra.ShellCompRequestCmd,
 }

@@ -128,6 +128,9 @@ var commandLines = map[string]string{
 	"switchover":            "ehr b",
 	"host show":             "ehr",
 	"host-shutdown":         "--yes",
+	"image delete":          "ehr --yes",
+	"image list":            "",
+	"image upload":          "testdata/commands.txt --name ehr.iso",
 	"member remove":         "ehr --yes",
 	"member replace":        "ehr new --yes",
 	"member reset":          "ehr",
@@ -174,7 +177,7 @@ var askNobody = map[string]string{
 	"config check": "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "tells of itself",
 	"disk check": "reads files", "disk create": "writes a file", "disk export": "writes a file", "disk import": "writes a file", "disk info": "reads a file", "disk resize": "writes a file",
 	"init": "founds a cluster", "setup": "founds a cluster, or joins one", "join": "speaks to another machine", "recover": "reads this machine's log", "host": "is the daemon", "daemon": "is the daemon", "witness": "is the daemon",
-	"dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
+	"import-image": "is the daemon's", "dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
 	"qualify": "has a report, whose texts are tried beside it", "qualify guest": "is a part of that",
 }
 
@@ -415,7 +418,7 @@ func (d *liar) command(t *testing.T, args []string) (out, errs string) {
 func (d *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	path := r.URL.Path
+	path := strings.TrimSuffix(r.URL.Path, ".iso")
 	for _, s := range said { // names from an answer before
 		path = strings.ReplaceAll(path, s, known)
 	}
@@ -423,7 +426,7 @@ func (d *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var body struct {
 		DryRun bool `json:"dry_run"`
 	}
-	if json.NewDecoder(r.Body).Decode(&body); r.Method != http.MethodGet && !body.DryRun {
+	if json.NewDecoder(r.Body).Decode(&body); r.Method != http.MethodGet && !body.DryRun && r.URL.Query().Get("dry_run") != "true" {
 		d.changes = append(d.changes, d.asked)
 	}
 	answer, ok := d.answers[d.asked]

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge"
@@ -41,6 +42,7 @@ type Parts struct {
 	Reports    *peers.Reports
 	Processors *processors.Processors
 	Quarantine *quarantine.Quarantine
+	Library    *library.Library
 }
 
 // Hosts are those of the cluster, as places for guests.

@@ -3,9 +3,11 @@ package hosting
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
@@ -25,14 +27,18 @@ func MediaNeeds(a *pact.Assignment) string {
 	return needsKey(text)
 }
 
-// missingMediaHere says why this host can't open a guest's CD images; "": it can.
+// missingMediaHere says why this host can't open a guest's CD images, or fetch them from the library; "": it can.
 func (h *Hosts) missingMediaHere(guest string, drives pact.CDROM) string {
 	var reasons []string
 	for _, d := range drives.Discs() {
 		if d.Medium == "" {
 			continue
 		}
-		if f, err := keeper.OpenMedium(h.p.Config, guest, d); err != nil {
+		if name, inLibrary := strings.CutPrefix(d.Medium, images.Prefix); inLibrary {
+			if err := h.p.Library.Obtainable(name); err != nil {
+				reasons = append(reasons, err.Error())
+			}
+		} else if f, err := keeper.OpenMedium(h.p.Config, guest, d); err != nil {
 			reasons = append(reasons, err.Error())
 		} else {
 			f.Close()
@@ -50,5 +56,13 @@ func (h *Hosts) missingMedia(ctx context.Context, host string, a pact.Assignment
 	if there.NoMedium == "" {
 		return ""
 	}
+	if len(images.InDrives(a.Spec.CDROM)) > 0 {
+		return fmt.Sprintf("%s. To do without it, run `pollux guest cdrom %s --eject`", there.NoMedium, plain.Shell(a.Guest))
+	}
 	return fmt.Sprintf("%s: copy the ISO image there, or run `pollux guest cdrom %s --eject`", there.NoMedium, plain.Shell(a.Guest))
+}
+
+// FetchesMedia reports whether a library image of a guest is still on its way to a host.
+func (h *Hosts) FetchesMedia(ctx context.Context, host string, a pact.Assignment) bool {
+	return slices.ContainsFunc(images.InDrives(a.Spec.CDROM), func(name string) bool { return h.p.Library.Fetches(ctx, host, name) })
 }

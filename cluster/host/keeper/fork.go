@@ -30,6 +30,6 @@ func (h *Host) Fork(a pact.Assignment, c link.ForkConfig) (*process.Fork, error)
 	if err != nil {
 		return nil, err
 	}
-	c.BootFiles = h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
+	c.BootFiles = h.bootFiles(a)
 	return h.processes.Fork(p, c, a.Spec)
 }

@@ -7,7 +7,7 @@
 //	assignment, marks, processes -> plan.Decide -> a process is started or ended, a command is proposed
 //
 // The daemon makes a Host, tells it of applied entries (Changed) and passes on operators' orders. For what neither this host's log nor its disks
-// say, a Host asks the daemon back in three places only: Outlook, IsUp and BootHold. It decides nothing about who runs a guest.
+// say, a Host asks the daemon back in four places only: Outlook, IsUp, BootHold and ImagePath. It decides nothing about who runs a guest.
 package keeper
 
 import (
@@ -51,6 +51,8 @@ type Parts struct {
 	IsUp func(a pact.Assignment, watched time.Duration) bool
 	// BootHold returns why a guest must not boot or resume yet, or "". It does not block, and a failover never calls it.
 	BootHold func(pact.Assignment) string
+	// ImagePath returns this host's file of a library image, or why there is none. It does not block.
+	ImagePath func(name string) (string, error)
 	// Keys returns the encryption keys. It does not block. nil: there are none.
 	Keys func() encryption.Keys
 }

@@ -55,7 +55,7 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 		}
 	}
 	c.Firmware = link.FirmwareImage(h.Config.Firmware)
-	c.BootFiles = h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
+	c.BootFiles = h.bootFiles(a)
 	if c.MemoryKey, err = h.memoryKey(a.Guest, resumes); err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ type entry struct {
 
 // long says that the work only begins when its order is done.
 func long(lane Lane) bool {
-	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, SiteTakeover}, lane)
+	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteTakeover}, lane)
 }
 
 // list is the tasks while they are put together.

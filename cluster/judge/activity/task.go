@@ -79,6 +79,7 @@ const (
 	Drill         Lane = "drill"
 	Export        Lane = "export"
 	Dump          Lane = "dump"
+	Import        Lane = "import"
 	Maintenance   Lane = "maintenance" // guests leave a host
 	Window        Lane = "window"
 	Steps         Lane = "steps" // an order for several guests
@@ -97,6 +98,7 @@ var stops = map[Lane]Stop{
 	PlannedBackup: {"This backup is cancelled and not retried before its next scheduled time. Earlier backups are kept", roleFor("backup-stop")},
 	Drill:         {"The drill is aborted. The guest is not affected", roleFor("stop-drill")},
 	Export:        {"The program that reads the disks is disconnected", roleFor("export-stop")},
+	Import:        {"The converted disks are discarded, and no guest is created", roleFor("import-image")},
 	Maintenance:   {"Maintenance ends. Evacuated guests stay where they are", roleFor("maintenance")},
 	Window:        {"The maintenance is cancelled", roleFor("call maintenance off")},
 	Steps:         {"The remaining guests are skipped. Nothing is undone", roleFor("order several guests")},

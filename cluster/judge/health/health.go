@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/judge"
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
@@ -319,6 +320,9 @@ func (f *Facts) spoils() []Reason {
 				all = append(all, t.Reason)
 			}
 			if t.Code == NoMedium {
+				if len(images.InDrives(a.Spec.CDROM)) > 0 {
+					t.Remedy = "wait for the copy, whose progress `pollux image list` shows"
+				}
 				t.Remedy += fmt.Sprintf(", or empty the drive with `pollux guest cdrom %s --eject`", plain.Shell(a.Guest))
 				if a.Spec.CDROM.Second.Medium != "" {
 					t.Remedy += " (for the second drive, add --drive 1)"

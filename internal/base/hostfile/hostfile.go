@@ -39,10 +39,15 @@ type Rules struct {
 	Own   string `json:"own,omitempty"`
 	// Closed are further files and directories that no guest gets anything of, whatever Dirs say.
 	Closed []string `json:"closed,omitempty"`
+	// Aliases map names to files that the daemon itself has chosen. No rule applies to those.
+	Aliases map[string]string `json:"aliases,omitempty"`
 }
 
 // Open opens a file for reading.
 func (r Rules) Open(path string) (*os.File, error) {
+	if file, ok := r.Aliases[path]; ok {
+		return os.Open(file)
+	}
 	// O_PATH touches nothing: to open a device, or a pipe without a writer, may do more than one wants.
 	place, err := open(path, unix.O_PATH)
 	if err != nil {

@@ -28,6 +28,7 @@ var table = map[string]Info{
 	"create":                           {Audit{"create", "created", "{guest}[ on {hosts}]", 0}, true, ""},
 	"damage":                           {Audit{"inject", "injected", "a memory fault into {guest}", Forwarded}, true, ""},
 	"delete":                           {Audit{"delete", "deleted", "{guest}", Exception}, true, ""},
+	"delete-image":                     {Audit{"delete", "deleted", "the image[ {name}]", Exception}, true, ""},
 	"delete-snapshot":                  {Audit{"delete", "deleted", "a snapshot[ {snapshot}] of {guest}", 0}, true, ""},
 	"discard":                          {Audit{"discard", "discarded", "the saved memory of {guest}", 0}, false, ""},
 	"discard-memory":                   {Audit{"discard", "discarded", "the saved memory of {guest}", Exception}, false, ""},
@@ -39,6 +40,7 @@ var table = map[string]Info{
 	"export":                           {Audit{"export", "began to export", "the disks of {guest}", Data | Exception}, true, "export"},
 	"export-stop":                      {Audit{"stop", "stopped", "the export of {guest}", Forwarded | Urgent}, false, ""},
 	"gauge":                            {Audit{"measure", "measured", "the link to {name}", 0}, true, ""},
+	"import-image":                     {Audit{"import", "began to import", "[{guest} from ]the image[ {name}]", Data}, true, "import"},
 	"inject-fault":                     {Audit{"inject", "injected", "a[ {fault}] fault into {guest}[ on {host}]", Exception}, true, ""},
 	"issue a join token":               {Audit{"issue", "issued", "a join token[ for {role}][ {name}]", Exception}, true, ""},
 	"link-fault":                       {Audit{"inject", "injected", "a link fault into {guest}", Forwarded}, true, ""},
@@ -121,4 +123,5 @@ var table = map[string]Info{
 	"type on the console":              {Audit{"type", "typed", "on the console of {guest}", Data | Exception}, false, ""},
 	"type on the screen":               {Audit{"use", "used", "the keyboard or the mouse of {guest}", Data | Exception}, false, ""},
 	"unschedule-snapshots":             {Audit{"remove", "removed", "the snapshot schedule of {guest}", 0}, true, ""},
+	"upload-image":                     {Audit{"upload", "uploaded", "the image[ {name}][ with SHA-256 {sha256}]", 0}, true, ""},
 }

@@ -1,10 +1,14 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/guests"
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -26,6 +30,12 @@ var SetCDROM = declare(Declaration{
 	drive := pact.CDROM{Drive: true, Medium: q.Medium, Bus: q.Bus}.NamedBy(asksAsUser(c.r))
 	if err := c.Register.CheckCDROM(c.ctx, c.name, &drive, q.Drive); err != nil {
 		return nil, err
+	}
+	for _, name := range images.InDrives(drive) {
+		image, _ := c.Library.Find(name)
+		if lacking := slices.DeleteFunc(slices.Clone(c.before.Spec.Hosts), func(h string) bool { return slices.Contains(image.Hosts, h) }); len(lacking) > 0 {
+			c.warn(fmt.Sprintf("%s is first copied to %s; until then the drive is empty there", name, strings.Join(lacking, " and ")))
+		}
 	}
 	return func() error { return c.Register.Set(c.ctx, c.name, guests.CDROM(drive, q.Drive), q.Operator) }, c.d.Node().CheckCommand(pact.Command{CDROM: drive, Drive: q.Drive})
 })

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -36,6 +37,7 @@ type Declaration struct {
 	goal     goal          // completes its task, unless a host runs and ends that
 	anyGuest bool          // the guest in the route need not exist
 	stream   *openapi.Body // the response, if it is not JSON
+	upload   *upload       // the request, if it is not JSON
 }
 
 type aliases = map[string]opinfo.Audit
@@ -63,8 +65,18 @@ func declare[Q, A any](d Declaration, check func(c *call, q *Q, response *A) (ac
 	if d.stream != nil {
 		e.doc.Answer = *d.stream
 	}
+	readRequest := read[Q]
+	if d.upload != nil {
+		e.doc.Request, e.doc.Query = openapi.Body{Media: octets}, d.upload.query
+		readRequest = func(r *http.Request) (q Q, err error) {
+			if err = cmp.Or(invalid(d.upload.parse(r, &q)), sign(r, &q)); err == nil {
+				attemptOf(r).read(&q)
+			}
+			return q, err
+		}
+	}
 	e.handle = func(s *Server, r *http.Request) (any, error) {
-		q, err := read[Q](r)
+		q, err := readRequest(r)
 		if err != nil {
 			return nil, err
 		}

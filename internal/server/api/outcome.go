@@ -92,6 +92,8 @@ func (a *attempt) outcome(err *console.Error, gone bool) string {
 		return operators.Begun
 	case err == nil:
 		return operators.Done
+	case gone && a.op.upload != nil && a.trail.Order() == nil: // it is logged before it is added to the library
+		return operators.Failed
 	case gone, err.Code == console.CodeUnknown, err.Code == console.CodeTimeout:
 		return operators.Unknown
 	case a.trail.Order() != nil, err.Code == console.CodeFailed, err.Code == console.CodeUnavailable:

@@ -84,6 +84,7 @@ func (s *Server) endpoints() []endpoint {
 		get[[]console.Receiver]("/api/v1/receivers", readers, s.receivers, "List alert receivers"),
 		get[console.Encryption]("/api/v1/encryption", everyUser, s.encryption, "List the encryption keys and the hosts that lack them"),
 		get[[]console.BackupPolicyStatus]("/api/v1/backup-policies", everyUser, s.backupPolicies, "List the backup policies in order of precedence"),
+		get[[]console.Image]("/api/v1/images", everyUser, s.images, "List the images of the library"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sites.Greeting, sites.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),
 		post[backups.Parcel, sites.Answer]("/api/v1/deposit/offer", s.deposit(s.offerCopy), "Between sites: offer a copy"),

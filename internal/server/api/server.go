@@ -116,7 +116,7 @@ func (s *Server) Close() error {
 }
 
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxRequestBytes)
+	limitBody(w, r, e)
 	r, order := beginAttempt(r, e)
 	if order != nil {
 		defer order.trail.End()

@@ -73,7 +73,7 @@ var StopTask = declare(Declaration{
 	case t.Stop.Role == access.Administrator:
 		err = need(c.r, access.Administrator, "stopping this task")
 	}
-	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace {
+	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace || t.Lane == activity.Import {
 		return func() error { return c.d.StopOrder(c.ctx, t.Member, t.ID, c.operator) }, err
 	}
 	// All other work is cancelled by an operation of its own.

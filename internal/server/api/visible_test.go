@@ -34,6 +34,9 @@ var seen = map[string]string{
 		backupplan.Status: Policy Undeleted
 		backupplan.Policy: ExceptTag Name Tag
 		backupplan.PolicyStatus: Guests
+		images.Copy: Error Host
+		images.Image: Hosts Kind Name SHA256 UploadedBy
+		images.Status: Guests
 		site.Copy: Error Guest
 		site.From: Directory Host ReuseBackups
 		site.Settings: Name
@@ -165,7 +168,8 @@ var looks = map[string]any{
 	"GET /api/v1/encryption":      console.Encryption{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 
-	"GET /api/v1/sites": []console.Site{},
+	"GET /api/v1/images": []console.Image{},
+	"GET /api/v1/sites":  []console.Site{},
 
 	"GET /api/v1/members/{name}/support": console.Support{},
 

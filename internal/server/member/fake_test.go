@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/display"
@@ -36,6 +37,13 @@ const tookSuffix = ".took"
 func TestMain(m *testing.M) {
 	if n := len(os.Args); n >= 3 && os.Args[n-3] == "dataplane" && os.Args[n-2] == "--config" {
 		os.Exit(fakeDataPlane(os.Args[n-1]))
+	}
+	if len(os.Args) == 2 && os.Args[1] == images.ImportCommand {
+		if program := os.Getenv(importerVariable); program != "" {
+			panic(syscall.Exec(program, os.Args, os.Environ()))
+		}
+		hangingImporter()
+		return
 	}
 	if len(os.Args) == 4 && os.Args[1] == daemonArg {
 		os.Exit(runDaemon(os.Args[2], os.Args[3]))
@@ -85,6 +93,7 @@ type fake struct {
 	backupFiles int
 	held        []*os.File // those of one that stands still
 	mirror      fakeMirror
+	drive       fakeDrive
 	monitor     *display.Monitor // nil: nobody has asked for the screen
 }
 
@@ -189,6 +198,7 @@ func (f *fake) status() {
 	}
 	s.Backup = f.backup
 	f.mirrorStatus(&s)
+	f.drive.status(&s)
 	if s.LackedRoom = f.lacked; f.full {
 		s.NoRoom = "disk 0 waits for room"
 	}
@@ -310,6 +320,8 @@ func (f *fake) take(m link.Message) {
 			f.propose(pact.Command{Kind: pact.Stop, Reason: link.StopPoweroff})
 		case m.Order.Kind == link.OrderType && primary:
 			f.write(strings.ReplaceAll(string(m.Order.Input), "\r", "\r\n"+f.cfg.Party.Host+"$ "))
+		case m.Order.Kind == link.OrderMedium && f.cfg.Spec.Cmdline == readsMedia:
+			f.drive.insert(m)
 		case m.Order.Kind == link.OrderScreen:
 			f.answerScreen(m)
 		case m.Order.Kind == link.OrderBackup:

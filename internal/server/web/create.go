@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/mac"
@@ -85,11 +86,14 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 			{Name: "os", Label: "Operating system", Value: q.Get("os"), Options: []option{{"", "Linux or other"}, {osWindows, "Windows"}}},
 			{Name: "boot", Label: "Boot from", Value: q.Get("boot"), Options: []option{{bootDisk, "disk or CD-ROM (UEFI)"}, {bootBIOS, "disk or CD-ROM (legacy BIOS)"}, {bootKernel, "a kernel file on the hosts"}}},
 			{Name: "screen", Label: "Screen, keyboard and mouse (always enabled for Windows and BIOS)", Value: q.Get("screen"), Kind: "check"},
-			{Name: "medium", Label: "Installation ISO image", Value: q.Get("medium"), Help: "Same path on each host, such as /srv/debian-12.iso. Empty: none"},
-			{Name: "second", Label: "Second ISO image", Value: q.Get("second"), Help: "For Windows, the virtio driver ISO. Empty: none"},
+			{Name: "image", Label: "Installation ISO image", Value: q.Get("image"), Options: s.ISOs, Help: "Upload more under Guests → Images"},
+			{Name: "second_image", Label: "Second ISO image", Value: q.Get("second_image"), Options: s.ISOs, Help: "For Windows, the virtio driver ISO"},
 			{Name: "secure_boot", Label: "Secure Boot", Value: q.Get("secure_boot"), Kind: "check"},
 			{Name: "tpm", Label: "TPM 2.0", Value: q.Get("tpm"), Kind: "check", Help: "Required for BitLocker and Windows 11. Each host needs the swtpm package"},
 			{Name: "start", Label: "Start after creation", Value: q.Get("start"), Kind: "check"},
+		}},
+		{Title: "ISO images outside the library", Folded: true, Told: "The files must have the same path on each host, such as /srv/debian-12.iso.", Inputs: []input{
+			{Name: "medium", Label: "Path of the installation ISO image", Value: q.Get("medium")}, {Name: "second", Label: "Path of the second ISO image", Value: q.Get("second")},
 		}},
 		{Title: "Kernel", Folded: true, Told: "For direct kernel boot only. The files must have the same path on each host.", Inputs: []input{
 			{Name: "kernel", Label: "Kernel", Value: q.Get("kernel")}, {Name: "initrd", Label: "Initial RAM disk", Value: q.Get("initrd")}, {Name: "cmdline", Label: "Command line", Value: q.Get("cmdline")},
@@ -197,11 +201,16 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 	case other != "":
 		s.Hosts = append(s.Hosts, other)
 	}
-	if medium := text("medium"); medium != "" {
+	mediumFrom := func(list, path string) string {
+		medium, err := joinMedium(text(list), text(path), "")
+		wrong.add(path, err)
+		return medium
+	}
+	if medium := mediumFrom("image", "medium"); medium != "" {
 		s.CDROM = pact.CDROM{Drive: true, Medium: medium}
 		wrong.add("medium", pact.CheckMedium(medium))
 	}
-	if medium := text("second"); medium != "" {
+	if medium := mediumFrom("second_image", "second"); medium != "" {
 		s.CDROM.Drive, s.CDROM.Second.Medium = true, medium
 		wrong.add("second", pact.CheckMedium(medium))
 	}
@@ -256,6 +265,11 @@ func blame(e *console.Error, rows map[string][]string, q url.Values) faults {
 	for _, file := range []string{"medium", "second", "kernel", "initrd"} { // a host may name no more than the file
 		if typed := strings.TrimSpace(q.Get(file)); typed != "" {
 			about = append(about, blamed{typed, file})
+		}
+	}
+	for _, list := range []string{"image", "second_image"} {
+		if name, selected := strings.CutPrefix(q.Get(list), images.Prefix); selected {
+			about = append(about, blamed{name, list})
 		}
 	}
 	about = append(about, aboutGuests...)

@@ -110,6 +110,8 @@ var given = map[string]struct {
 	"POST /api/v1/encryption/enable":          {"/encryption/enable", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/enable"`},
 	"POST /api/v1/encryption/rotate":          {"/encryption/rotate", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/rotate"`},
 	"POST /api/v1/encryption/keys":            {"/encryption/keys", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/keys"`},
+	"POST /api/v1/images/{name}/import":       {"/images/pacs.ova/import", url.Values{"name": {"x"}}, "/images", `href="/images/pacs.ova/import"`},
+	"DELETE /api/v1/images/{name}":            {"/images/debian-12.iso/do/delete", nil, "/images", `href="/images/debian-12.iso/do/delete"`},
 	"POST /api/v1/sites":                      {"/sites", url.Values{"site": {"x"}, "quota": {"1"}}, "/sites", `action="/sites"`},
 	"DELETE /api/v1/sites/{name}":             {"/sites/north/do/remove", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/remove"`},
 	"POST /api/v1/sites/{name}/revoke":        {"/sites/north/do/revoke", url.Values{"name": {"north"}}, "/sites", `href="/sites/north/do/revoke"`},
@@ -119,6 +121,7 @@ var given = map[string]struct {
 // leftOut are the others, and why no page gives them.
 var leftOut = map[string]string{
 	"DELETE /api/v1/session":             "programs log out with it; pages post to /leave",
+	"PUT /api/v1/images/{name}":          "the script of /images streams the file to the API itself",
 	"POST /api/v1/trials":                "the guest of a trial is there for as long as the program that has asked: `pollux qualify`",
 	"POST /api/v1/members/{name}/survey": "a question: the form of a new guest asks it",
 	"POST /api/v1/members/{name}/link":   "it loads a link to measure it, for `pollux qualify`",

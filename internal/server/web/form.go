@@ -64,6 +64,8 @@ func forms() []form {
 		{path: "/several", page: "several", order: takeSeveral},
 		{path: "/tasks/{id}/stop", order: stopTask},
 		{path: "/backup-policies/{name}/do/{order}", page: "order", order: ofBackupPolicies.take},
+		{path: "/images/{name}/import", page: "imageimport", order: takeImageImport},
+		{path: "/images/{name}/do/{order}", page: "order", order: ofImages.take},
 		{path: "/placement", order: takePlacement},
 		{path: "/join", page: "joining", order: takeJoin},
 		{path: "/restore", page: "sheet", order: takeRestore},

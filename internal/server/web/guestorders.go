@@ -168,10 +168,10 @@ var orders = []order[*console.Guest]{
 		})},
 	{ID: "cdrom", Group: hardwareGroup, Title: "CD-ROM", Notice: "Changes the ISO image in the CD-ROM drive of %[1]s. A drive can only be added while the guest is stopped.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Drive || stopped(g) },
-		Fields: []guestField{{Name: "medium", Label: "ISO image (same path on both hosts)", Help: "Empty: eject", Now: func(g *console.Guest) string { return g.Spec.CDROM.Medium }}}, call: bind(api.SetCDROM, mediumIn(0))},
+		Fields: mediumFields(0), call: bind(api.SetCDROM, mediumIn(0))},
 	{ID: "cdrom-1", Group: hardwareGroup, Title: "Second CD-ROM", Notice: "Changes the ISO image in the second CD-ROM drive of %[1]s.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Bus == pact.BusSATA },
-		Fields: []guestField{{Name: "medium", Label: "ISO image (same path on both hosts)", Help: "Empty: eject", Now: func(g *console.Guest) string { return g.Spec.CDROM.Second.Medium }}},
+		Fields: mediumFields(1),
 		call:   bind(api.SetCDROM, mediumIn(1))},
 	{ID: "hosts", Group: protectionGroup, Title: "Hosts", Notice: "Sets the hosts of %[1]s. A new host needs an initial sync. With only one host there is no replica and no failover. A guest in the pool leaves the pool.",
 		Fields: []guestField{{Name: "hosts", Label: "Hosts (preferred host first)", Must: true, Now: func(g *console.Guest) string { return strings.Join(g.Spec.Hosts, ", ") }}}, call: bind(api.SetHosts, func(_ *console.Guest, q *formValues) console.SetHostsRequest {
@@ -259,8 +259,12 @@ func hardware(g *console.Guest, q *formValues) (r console.SetHardwareRequest) {
 }
 
 func mediumIn(drive int) func(*console.Guest, *formValues) console.SetCDROMRequest {
-	return func(_ *console.Guest, q *formValues) console.SetCDROMRequest {
-		return console.SetCDROMRequest{Medium: q.text("medium"), Drive: drive}
+	return func(g *console.Guest, q *formValues) console.SetCDROMRequest {
+		medium, err := joinMedium(q.Get("image"), q.text("medium"), mediumOf(g, drive))
+		if err != nil {
+			q.reject("%s", err.Error())
+		}
+		return console.SetCDROMRequest{Medium: medium, Drive: drive}
 	}
 }
 

@@ -140,6 +140,7 @@ func (s *search) pages() ([]thing, error) {
 	}
 	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
 		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag"),
+		page("Images", "/images", "library: upload an ISO image, OVA or disk image"),
 		page("Placement", "/placement", "host pool and failover capacity")}
 	offer := func(p permission, pages ...thing) {
 		if s.who.can(p) {

@@ -16,7 +16,10 @@ import (
 )
 
 // site is what the hosts have for a new guest.
-type site struct{ Hosts []hostRoom }
+type site struct {
+	Hosts []hostRoom
+	ISOs  []option // of the library
+}
 
 // hostRoom is a host, and what it has left. What is 0 is not known.
 type hostRoom struct {
@@ -54,7 +57,7 @@ func (v *visit) site() (*site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &site{}
+	s := &site{ISOs: v.isoOptions()}
 	for _, m := range st.Members {
 		if m.Role != "host" {
 			continue

@@ -17,6 +17,7 @@ type drive struct {
 	pact.Disc
 	number int
 	turn   int // counts the changes
+	retry  chan struct{}
 }
 
 // Insert has the process put media into its guest's drives, each unless it was the last one already. open may take long: a file system can hang.
@@ -25,7 +26,7 @@ func (p *Process) Insert(ctx context.Context, c pact.CDROM, open func(pact.Disc)
 	defer p.mu.Unlock()
 	for i, disc := range c.Discs() {
 		if d := &p.drives[i]; d.turn == 0 || d.Disc != disc {
-			*d = drive{disc, i, d.turn + 1}
+			*d = drive{disc, i, d.turn + 1, make(chan struct{}, 1)}
 			go p.insert(ctx, *d, open)
 		}
 	}
@@ -63,7 +64,20 @@ func (p *Process) insert(ctx context.Context, d drive, open func(pact.Disc) (*os
 			return
 		case <-ctx.Done():
 			return
+		case <-d.retry:
 		case <-time.After(mediumEvery):
+		}
+	}
+}
+
+// RetryMedia looks for missing media now.
+func (p *Process) RetryMedia() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, d := range p.drives {
+		select {
+		case d.retry <- struct{}{}:
+		default:
 		}
 	}
 }

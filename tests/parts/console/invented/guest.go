@@ -34,6 +34,12 @@ func (s *Site) WithPast(now time.Time) *Site {
 	s.Set("/backup-policies", []M{{"name": "gold", "tag": "clinical", "guests": []string{"ehr-db", "ehr-web"}, "plan": M{
 		"when": "daily 02:00", "zone": "Europe/Berlin", "directory": "/backup/pollux", "keep": 14, "keep_monthly": 12, "keep_yearly": 10, "full_every": 7, "overdue_after_seconds": 21600,
 	}}})
+	s.Set("/images", []M{
+		{"name": "debian-12.iso", "kind": "iso", "size_bytes": 631 << 20, "sha256": strings.Repeat("5d1c0a7b", 8), "uploaded": now.Add(-50 * time.Hour), "uploaded_by": "user:anna", "hosts": []string{"a", "b"}},
+		{"name": "pacs.ova", "kind": "ova", "size_bytes": 9 << 30, "sha256": strings.Repeat("0a7be3f2", 8), "uploaded": now.Add(-time.Hour), "uploaded_by": "user:ben", "hosts": []string{"a"}},
+		{"name": "virtio-win.iso", "kind": "iso", "size_bytes": 700 << 20, "sha256": strings.Repeat("e3f24986", 8), "uploaded": now.Add(-time.Minute), "uploaded_by": "user:anna", "hosts": []string{"a"},
+			"guests": []string{"ris"}, "pending": []M{{"host": "b", "done_bytes": 280 << 20}}},
+	})
 	s.Set("/sites", []M{
 		{"name": "north", "from": M{"host": "b", "directory": "/srv/sites"}, "copies": []M{{"guest": "lab", "time": now.Add(-40 * time.Hour), "overdue": true}}},
 		{"name": "south", "to": M{"address": "10.78.1.1:7702"}, "copies": []M{{"guest": "ehr-db", "time": now.Add(-time.Hour), "sending": true, "bytes": 1, "of_bytes": 4}}},

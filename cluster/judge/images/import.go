@@ -1,0 +1,47 @@
+package images
+
+import "github.com/pollux-ha/pollux/cluster/pact"
+
+// ImportOptions say how an OVA or a disk image becomes a guest. Zero values keep what an OVA describes.
+type ImportOptions struct {
+	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
+	CPUs        int    `json:"cpus,omitempty"`
+	// Networks has one entry for each NIC: BRIDGE or BRIDGE/VLAN. A NIC without one is omitted.
+	Networks []string `json:"networks,omitempty"`
+	Windows  bool     `json:"windows,omitempty"`
+	DiskBus  pact.Bus `json:"disk_bus,omitempty"`
+	// VirtioWin names an ISO image of the library, whose drivers are installed into Windows.
+	VirtioWin string `json:"virtio_win,omitempty"`
+}
+
+// ImportCommand is the hidden command that runs an ImportJob. The daemon parses no image itself.
+const ImportCommand = "import-image"
+
+// ImportJob is the standard input of ImportCommand.
+type ImportJob struct {
+	Options    ImportOptions     `json:"options"`
+	Kind       Kind              `json:"kind"`
+	File       string            `json:"file"`
+	DriverFile string            `json:"driver_file,omitempty"` // that of Options.VirtioWin
+	Bridges    map[string]string `json:"bridges,omitempty"`     // of the host's configuration
+	// Target is the directory for the disks. Empty: only plan.
+	Target string `json:"target,omitempty"`
+}
+
+// ImportReport is one line of the output of ImportCommand. The last one has the plan or the error.
+type ImportReport struct {
+	Disk  int         `json:"disk"`
+	Done  int64       `json:"done"`
+	Total int64       `json:"total"`
+	Plan  *ImportPlan `json:"plan,omitempty"`
+	Error string      `json:"error,omitempty"`
+}
+
+// ImportPlan is the guest that an import creates.
+type ImportPlan struct {
+	Spec pact.Spec `json:"spec"`
+	// SourceNetworks has the network of each NIC of the source VM.
+	SourceNetworks []string `json:"source_networks"`
+	// Changes lists what differs from the source VM.
+	Changes []string `json:"changes"`
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+)
+
+// importImageCommand is "guest import" for the daemon, which creates the guest itself.
+func importImageCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: images.ImportCommand, Short: "Convert a library image for the daemon", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var job images.ImportJob
+			if err := json.NewDecoder(cmd.InOrStdin()).Decode(&job); err != nil {
+				return fmt.Errorf("read the job: %w", err)
+			}
+			out := json.NewEncoder(cmd.OutOrStdout())
+			var told time.Time
+			plan, err := importImage(cmd.Context(), job, func(disk int, done, total int64) {
+				if time.Since(told) > 200*time.Millisecond {
+					told = time.Now()
+					_ = out.Encode(images.ImportReport{Disk: disk, Done: done, Total: total}) // the last line reports a broken pipe
+				}
+			})
+			if err != nil {
+				return out.Encode(images.ImportReport{Error: err.Error()})
+			}
+			return out.Encode(images.ImportReport{Plan: plan})
+		},
+	}
+}
+
+func importImage(ctx context.Context, job images.ImportJob, progress func(disk int, done, total int64)) (*images.ImportPlan, error) {
+	d, archive, err := describeImage(ctx, job)
+	if err != nil {
+		return nil, err
+	}
+	o := importer{
+		host: &config.Config{Bridges: job.Bridges}, bridges: map[string]string{}, virtioWin: job.DriverFile, diskBus: diskBus(job.Options.DiskBus),
+		given: func(string) bool { return false },
+	}
+	plan := &images.ImportPlan{SourceNetworks: []string{}, Changes: []string{}}
+	source := d.Nets
+	d.Nets = nil
+	for i, n := range source {
+		plan.SourceNetworks = append(plan.SourceNetworks, n.Network)
+		if i < len(job.Options.Networks) && job.Options.Networks[i] != "" {
+			o.bridges[strconv.Itoa(len(d.Nets))] = job.Options.Networks[i]
+			d.Nets = append(d.Nets, n)
+		} else {
+			d.Left = append(d.Left, domain.Left{What: fmt.Sprintf("NIC %d", i), Why: "omitted, because no network was selected for it"})
+		}
+	}
+	m, err := o.plan(ctx, d, archive)
+	if err == nil {
+		err = m.refused
+	}
+	if err == nil && job.Target != "" {
+		m.progress = progress
+		_, err = importDisks(ctx, io.Discard, job.Target, m, func() error { return nil })
+	}
+	if err != nil {
+		return nil, err
+	}
+	plan.Spec = m.spec
+	for _, l := range merged(m.left) {
+		plan.Changes = append(plan.Changes, l.What+": "+l.Why)
+	}
+	return plan, nil
+}
+
+// describeImage reads the VM of an OVA, or makes one up for a disk image.
+func describeImage(ctx context.Context, job images.ImportJob) (d *domain.Domain, archive string, err error) {
+	o := domain.Options{MemoryBytes: job.Options.MemoryBytes}
+	if job.Options.Windows || job.DriverFile != "" {
+		o.System = domain.Windows
+	}
+	if job.Kind == images.OVA {
+		if d, archive, err = readDomain(job.File, o); err != nil {
+			return nil, "", err
+		}
+		if d.Kernel != "" || d.Initrd != "" {
+			return nil, "", errors.New("the description boots a kernel file of the host, which an uploaded image must not name")
+		}
+	} else {
+		if o.MemoryBytes == 0 {
+			return nil, "", errors.New("a disk image does not say how much memory the guest needs: specify it")
+		}
+		boot, _ := diskimage.FindBoot(ctx, job.File, diskimage.Options{}) // the plan reports an unreadable image
+		d = domain.ForDisk(job.File, boot != diskimage.BootsNoEFI, max(1, len(job.Options.Networks)), o)
+	}
+	d.MemoryBytes, d.CPUs = cmp.Or(o.MemoryBytes, d.MemoryBytes), cmp.Or(job.Options.CPUs, d.CPUs)
+	return d, archive, nil
+}
