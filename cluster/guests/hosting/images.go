@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/plain"
@@ -202,6 +203,11 @@ func (h *Hosts) CheckImage(ctx context.Context, a pact.Assignment) error {
 func (h *Hosts) CheckMedium(ctx context.Context, guest string, s pact.Spec) error {
 	if s.CDROM.Medium == "" && s.CDROM.Second.Medium == "" {
 		return nil
+	}
+	for _, name := range images.InDrives(s.CDROM) {
+		if err := h.p.Library.CheckISO(name); err != nil {
+			return err
+		}
 	}
 	return h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium })
 }

@@ -35,16 +35,26 @@ func (l *Library) Path(name string) (string, error) {
 	return "", fmt.Errorf("%s is being copied to %s", name, l.p.Config.Name)
 }
 
+// CheckISO refuses a name that is not that of an ISO image.
+func (l *Library) CheckISO(name string) error {
+	i, err := l.Find(name)
+	if err != nil {
+		return refuse("%w", err)
+	}
+	if i.Kind != images.ISO {
+		return refuse("%s is not an ISO image", name)
+	}
+	return nil
+}
+
 // Obtainable says why this host can't put an image into a drive, either now or after fetching it.
 func (l *Library) Obtainable(name string) error {
 	i, err := l.Find(name)
 	if err != nil {
-		return err
+		return nil //nolint:nilerr // this host's log may lag behind an upload; the member that takes the request calls CheckISO
 	}
 	present, wanted, failure := l.has(i)
 	switch {
-	case i.Kind != images.ISO:
-		return fmt.Errorf("%s is not an ISO image", name)
 	case present:
 	case failure != "":
 		err = errors.New(failure)

@@ -115,12 +115,16 @@ func refuse(format string, a ...any) error {
 }
 
 // CheckUpload says why this member would refuse an upload.
-func (l *Library) CheckUpload(i images.Image) error {
+func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
 	if l.p.Role != pki.RoleHost {
 		return refuse("%s is a witness and stores no images: upload to a host (%s)", l.p.Config.Name, plain.Some(l.hosts(), 4))
 	}
-	if l.p.Node.Status().Leader == "" || !l.p.Node.Current() {
-		return fmt.Errorf("%w: no leader is known", consensus.ErrNoQuorum)
+	ctx, cancel := context.WithTimeout(ctx, l.p.Config.Timeouts.Propose.D())
+	defer cancel()
+	for l.p.Node.Status().Leader == "" || !l.p.Node.Current() { // an election may be in progress
+		if !throttle.Sleep(ctx, 100*time.Millisecond) {
+			return fmt.Errorf("%w: no leader is known", consensus.ErrNoQuorum)
+		}
 	}
 	if err := l.checkName(i.Name); err != nil {
 		return err

@@ -38,7 +38,7 @@ var UploadImage = declare(Declaration{
 	}
 	image.UploadedBy = operators.Name(q.Operator)
 	*out = console.Image{Image: image, Guests: []string{}}
-	if err := c.Library.CheckUpload(image); err != nil {
+	if err := c.Library.CheckUpload(c.ctx, image); err != nil {
 		return nil, err
 	}
 	body := &exactReader{c.r.Body, image.SizeBytes}

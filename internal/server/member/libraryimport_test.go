@@ -33,6 +33,10 @@ func TestACancelledImportLeavesNothing(t *testing.T) {
 	a, _, w := trio(t)
 	ctx, q := t.Context(), console.ImportImageRequest{Guest: "g", Replica: "b"}
 	a.upload("x.raw", make([]byte, 4096))
+	cd := console.CreateRequest{Name: "g", Spec: libraryGuest("x.raw"), DryRun: true}
+	if _, err := a.client.Create(ctx, cd); err == nil || !strings.Contains(err.Error(), "not an ISO image") {
+		t.Errorf("a disk image in a drive: %v", err)
+	}
 	if _, err := a.client.ImportImage(ctx, "x.raw", q); err != nil {
 		t.Fatal(err)
 	}
