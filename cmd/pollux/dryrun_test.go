@@ -22,7 +22,7 @@ func TestEveryChangeHasADryRun(t *testing.T) {
 		"measures with guests of its own": {"bench", "demo", "demo keeper", "demo agent", "qualify", "qualify guest"},
 		"a daemon or a part of one":       {"host", "daemon", "witness", "dataplane", "fork", "dataplane-events", "dataplane-tpm", "import-image"},
 		"calls no operation": {"help", "vm run", "openapi", "guest screenshot", "events keys", "events verify", "config check", "version", "man-pages",
-			"disk check", "disk create", "disk export", "disk import", "disk info", "disk resize", "encryption new-key"},
+			"disk check", "disk create", "disk export", "disk import", "disk info", "disk resize", "encryption new-key", "support-bundle"},
 	}
 	for _, c := range leaves((&program{}).rootCommand()) {
 		path := commandKey(c)
