@@ -14,6 +14,7 @@ import (
 )
 
 // writer fills its disk with files, each durable before it is told of. It looks again and again whether all are as they were written.
+// It pauses between files: on a slow emulated host it would otherwise dirty memory faster than a sync can send it.
 const writer = `export PATH=/bin:/sbin
 mkdir -p /tmp /mnt; mkfs.ext4 -q -F -E lazy_itable_init=1 /dev/vda && mount -t ext4 -o errors=remount-ro /dev/vda /mnt
 n=0; failed=0; lost=0
@@ -22,6 +23,7 @@ while true; do
 	if dd if=/tmp/new of=/mnt/$n bs=256k conv=fsync 2>/dev/null; then echo "$(md5sum </tmp/new | cut -c1-32)  /mnt/$n" >>/tmp/sums; else failed=$((failed+1)); sleep 1; fi
 	if [ $((n%5)) = 0 ]; then echo 3 >/proc/sys/vm/drop_caches; md5sum -c /tmp/sums >/dev/null 2>&1 || lost=$((lost+1)); fi
 	echo "file $n, failed $failed, lost $lost, $(grep -o '/mnt ext4 r.' /proc/mounts)"
+	sleep 2
 done
 `
 
