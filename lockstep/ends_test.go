@@ -152,6 +152,7 @@ func TestMirrorModeBeginsDuringACapture(t *testing.T) {
 		b.until("mirrored", func() bool { return b.h.now().Mirrored })
 		close(slow)
 		time.Sleep(time.Second)
+		synctest.Wait() // slowMachine switches dirty logging without a lock
 		if !b.m.send("two") {
 			t.Errorf("the guest is dead: %s", b.status().Detail)
 		}
