@@ -48,6 +48,11 @@ func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
 // cacheFile is an open and locked cache.
 type cacheFile struct{ *os.File }
 
+// Close unlocks first, because a child process shares the lock between fork and exec.
+func (f *cacheFile) Close() error {
+	return errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.File.Close())
+}
+
 // OpenFile opens or creates the cache file of a disk, and locks it. An empty file is a cache that is not enabled.
 // It must be called with root's rights, because a confined process may not leave files in its guest's directory.
 func OpenFile(disk string) (*os.File, error) {

@@ -124,6 +124,8 @@ func (e *Export) Close() {
 	}
 	if e.lock != nil {
 		_ = e.emptyDir() // the next export does, too
+		// A child process shares the lock between fork and exec.
+		_ = unix.Flock(int(e.lock.Fd()), unix.LOCK_UN)
 		e.lock.Close()
 	}
 }

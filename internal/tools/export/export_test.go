@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 )
 
@@ -201,5 +203,22 @@ func TestOneExportOfAGuestAtATime(t *testing.T) {
 	})
 	if info, _ := os.Stat(b.dir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("%v; the sockets are in a directory of mode %v", err, info.Mode())
+	}
+}
+
+// A child process has a copy of every descriptor between fork and exec.
+func TestCloseReleasesAnInheritedLock(t *testing.T) {
+	o := Options{Guest: "g", Dir: newBench(t).dir}
+	for range 2 {
+		e, err := Prepare(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		inherited, err := unix.Dup(int(e.lock.Fd()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Close(inherited)
+		e.Close()
 	}
 }

@@ -116,19 +116,22 @@ func syncPath(path string) error {
 // lockPatience is how long somebody may keep a disk file's lock who does not use the file any more.
 const lockPatience = 500 * time.Millisecond
 
+// lockFile retries, because a child of the file's last user shares its lock between fork and exec.
+func lockFile(f *os.File, how int) error {
+	for end := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 50) {
+		if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
 // OpenLocked opens a disk file that nobody else uses, for as long as it stays open.
 func OpenLocked(path string, flags int) (*os.File, error) {
 	f, err := os.OpenFile(path, flags, 0)
 	if err != nil {
 		return nil, err
 	}
-	// A program that is just being started by somebody who has had the file open keeps the lock for a moment.
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	for end := time.Now().Add(lockPatience); errors.Is(err, unix.EWOULDBLOCK) && time.Now().Before(end); {
-		time.Sleep(lockPatience / 50)
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	}
-	if err != nil {
+	if err := lockFile(f, unix.LOCK_EX); err != nil {
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, fmt.Errorf("%s is in use (locked) by a guest or another program: stop it first", path)

@@ -138,7 +138,7 @@ func (s *source) measure() error {
 	if s.n == 0 {
 		return errors.New("it is empty")
 	}
-	if err := unix.Flock(int(s.file.Fd()), unix.LOCK_SH|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) || usedByQEMU(s.file) {
+	if err := lockFile(s.file, unix.LOCK_SH); errors.Is(err, unix.EWOULDBLOCK) || usedByQEMU(s.file) {
 		return errors.New("it is in use by a running VM or another writer: stop that first")
 	}
 	// What lseek calls a hole is one only when everything is written. Where nothing can be written back nothing is missing.
