@@ -49,6 +49,21 @@ func moved(before, now *console.Guest) (bool, error) {
 	return now.Term > before.Term && now.Primary == before.Replica, nil
 }
 
+// movedAfterDamage is moved, unless the primary has refused to damage a page. Other facts can hide that refusal in the status's Detail.
+func movedAfterDamage(before, now *console.Guest) (bool, error) {
+	for _, p := range now.Processes {
+		if p.Status == nil || p.Host != before.Primary {
+			continue
+		}
+		for _, f := range append([]link.Fact{{Text: p.Status.Detail}}, p.Status.Facts...) {
+			if why, refused := strings.CutPrefix(f.Text, link.OrderDamage+": "); refused {
+				return false, fmt.Errorf("%w on %s: %s", errNotHere, p.Host, why)
+			}
+		}
+	}
+	return moved(before, now)
+}
+
 // settled: one of the hosts goes on with it.
 func settled(before, now *console.Guest) (bool, error) { return now.Term > before.Term, nil }
 
@@ -87,18 +102,7 @@ var ways = []way{
 		}),
 	},
 	{
-		ask: question("takeover.memory", "Memory damaged"), targetMs: 20,
-		over: func(before, now *console.Guest) (bool, error) {
-			for _, p := range now.Processes {
-				if p.Status == nil || p.Host != before.Primary {
-					continue
-				}
-				if why, refused := strings.CutPrefix(p.Status.Detail, link.OrderDamage+": "); refused {
-					return false, fmt.Errorf("%w on %s: %s", errNotHere, p.Host, why)
-				}
-			}
-			return moved(before, now)
-		},
+		ask: question("takeover.memory", "Memory damaged"), targetMs: 20, over: movedAfterDamage,
 		strike: fault(func(*stage) console.FaultRequest {
 			return console.FaultRequest{Fault: "memory", State: link.PageDirty}
 		}),
