@@ -111,6 +111,12 @@ func TestReplicaShutsDown(t *testing.T) {
 }
 
 func TestReplicaLosesPowerWithoutQuorum(t *testing.T) {
+	for range 4 { // depending on scheduling, a single run now and then passes without the stash
+		losePowerWithoutQuorum(t)
+	}
+}
+
+func losePowerWithoutQuorum(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		w.untilRunIsAhead(replica)
 		w.isolateReplica(2 * time.Second)
