@@ -168,6 +168,9 @@ func (c *Cluster) configure(ctx context.Context, h *Host) error {
 	s := c.lab.settings(h.Name, h.Number, StateDir)
 	s["replication_address"] = Replication.Address(h.Number).String()
 	s["bridges"] = map[string]string{"lan": bridge}
+	if c.lab.options.Pages {
+		s["api_address"] = h.Pages()
+	}
 	maps.Copy(s, c.lab.options.Settings)
 	maps.Copy(s, c.own)
 	b, err := toml.Marshal(s)
@@ -232,6 +235,9 @@ func (c *Cluster) startWitness(ctx context.Context, token string) error {
 
 // Pages is the address and port at which the witness serves the console, with Options.Pages.
 func (c *Cluster) Pages() string { return c.Witness.Address(Control).String() + ":7702" }
+
+// Pages is the same for a host.
+func (h *Host) Pages() string { return Control.Address(h.Number).String() + ":7702" }
 
 // WitnessOn switches the witness on, which is a process of this machine, and waits until it answers.
 func (c *Cluster) WitnessOn(ctx context.Context) error {

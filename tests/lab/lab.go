@@ -54,7 +54,7 @@ type Options struct {
 	Counted bool
 	// Settings are further keys of the hosts' pollux.toml.
 	Settings map[string]any
-	// Pages has the witness serve the console, at Cluster.Pages.
+	// Pages has every member serve the console, at Cluster.Pages and Host.Pages.
 	Pages bool
 	// Kernel of the hosts: parts.Ordinary or parts.Cloud, their emulator's where it is empty.
 	Kernel string
