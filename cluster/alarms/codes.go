@@ -69,6 +69,9 @@ const (
 	CardWarns  = "card-warns"  //
 	SwitchTalk = "switch-talk" // a guest sends frames that may close a switch's port
 
+	RAIDDegraded = "raid-degraded" // a software RAID array lacks a disk
+	BondDegraded = "bond-degraded" // a bond lacks a NIC or a link
+
 	DiskSuspect    = "disk-suspect"     // reads have failed
 	DiskSlow       = "disk-slow"        //
 	RoomShort      = "room-short"       // a file system is full, or soon will be
@@ -169,6 +172,9 @@ var kinds = map[string]kind{
 	CardLost:   {Act, "a-guest-has-no-network"},
 	CardWarns:  {Careful, "a-guest-has-no-network"},
 	SwitchTalk: {Careful, "a-guest-sends-spanning-tree-frames"},
+
+	RAIDDegraded: {Careful, "a-raid-array-is-degraded"},
+	BondDegraded: {Careful, "a-bond-is-degraded"},
 
 	DiskSuspect:    {Careful, "a-disk-is-suspect"},
 	DiskSlow:       {Careful, "a-disk-is-slow"},

@@ -35,7 +35,7 @@ ln "$base/debian.squashfs" "$medium"
 # The second layer: what Pollux and its settings change in Debian's part.
 cp "$package" "$stage/pollux/pollux.deb"
 cp -r --no-preserve=mode $here/system/. "$stage/pollux"
-chmod 755 "$stage/pollux/usr/sbin/pollux-unlock"
+chmod 755 "$stage"/pollux/usr/sbin/*
 # shellcheck disable=SC2016 # for the inner shell
 unshare --mount sh -euc '
 	mount -t overlay -o "lowerdir=$1,upperdir=$2/pollux,workdir=$2/work" overlay "$2/root"
@@ -49,14 +49,19 @@ unshare --mount sh -euc '
 ' sh "$debian" "$stage" >"$stage/log" 2>&1 || { cat "$stage/log" >&2; exit 1; }
 squash "$stage/pollux" "$medium/pollux.squashfs"
 
-# The third one is not copied to the disk.
+# The installer assembles no RAID array: that could write to disks that nobody has chosen, and would keep the chosen ones busy.
+for layer in installer initrd; do
+	install -D -m 644 /dev/null "$stage/$layer/etc/udev/rules.d/64-md-raid-assembly.rules"
+done
+
+# The third layer is not copied to the disk.
 install -D -m 644 -t "$stage/installer/etc/systemd/system" $here/medium/pollux-installer.service
 ${GO:-go} build -trimpath -ldflags '-s -w' -o "$stage/installer/usr/sbin/pollux-installer" ./cmd/pollux-installer
 squash "$stage/installer" "$medium/installer.squashfs"
 
 # The kernel unpacks one archive after the other.
 install -D -m 644 $here/medium/boot.sh "$stage/initrd/scripts/medium"
-(cd "$stage/initrd" && printf 'scripts\nscripts/medium\n' | cpio --quiet -o -H newc | gzip -n) | cat "$debian"/boot/initrd.img-* - >"$medium/boot/initrd.img"
+(cd "$stage/initrd" && find . -mindepth 1 | cpio --quiet -o -H newc | gzip -n) | cat "$debian"/boot/initrd.img-* - >"$medium/boot/initrd.img"
 cp "$debian"/boot/vmlinuz-* "$medium/boot/vmlinuz"
 
 # Debian's signed boot loader for media looks for .disk/info, and reads the menu beside it. The UUID of an ISO file system is its time.

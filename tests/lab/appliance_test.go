@@ -39,7 +39,8 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 	return s, public, parts.File(t, parts.Release(t, "../..", program, "v1.2.0", ""), "*.deb")
 }
 
-// Three bare machines become a cluster with a protected guest, which outlives its host. Nothing has a way to the internet.
+// Three bare machines become a cluster with a protected guest, which outlives its host. The survivor then boots a UEFI guest.
+// Nothing has a way to the internet.
 //
 //	a  starts from a CD, and somebody types at its console
 //	b  starts from a CD, with its answers on a stick; it has a card for guests
@@ -124,6 +125,8 @@ func TestAppliance(t *testing.T) {
 	clients.answers(ctx)
 	clients.judge(ctx)
 	s.types(ctx, b, "pollux status", "")
+	s.insists(ctx, b, "pollux guest stop ehr --force --yes")
+	s.bootUEFIGuest(ctx, b)
 }
 
 // here runs a program on this machine.
@@ -153,6 +156,7 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) (recove
 	m.answers(ctx, "Role (host or witness)", "")
 	m.answers(ctx, "Member name", m.name)
 	s.Log(m.answers(ctx, "Disk to install on", "nvme0n1"))
+	m.answers(ctx, "Second disk", "")
 	cards := m.answers(ctx, "NIC for management", "")
 	s.Log(cards)
 	second := regexp.MustCompile(`(\S+) +` + m.mac(1)).FindStringSubmatch(cards)
@@ -183,9 +187,13 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) (recove
 	return recoveryKey
 }
 
-func (s *site) ssh(ctx context.Context, m *server, command, stdin string) (string, error) {
-	cmd := s.l.Client("operator").Command(ctx, "ssh", "-F", "none", "-i", s.key, "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR",
+func (s *site) sshCommand(ctx context.Context, m *server, command string) *exec.Cmd {
+	return s.l.Client("operator").Command(ctx, "ssh", "-F", "none", "-i", s.key, "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR",
 		"-o", "StrictHostKeyChecking=accept-new", "-o", "UserKnownHostsFile="+s.key+".known", "root@"+LAN.Address(m.number).String(), command)
+}
+
+func (s *site) ssh(ctx context.Context, m *server, command, stdin string) (string, error) {
+	cmd := s.sshCommand(ctx, m, command)
 	var out bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &out
 	err := cmd.Run()
@@ -201,6 +209,14 @@ func (s *site) types(ctx context.Context, m *server, command, stdin string) stri
 		s.Fatalf("on %s: %s: %v", m.name, command, err)
 	}
 	return out
+}
+
+// expect checks a command's outcome, and matches its output against a pattern.
+func (s *site) expect(ctx context.Context, m *server, command, stdin string, succeeds bool, want string) {
+	s.Helper()
+	if out, err := s.ssh(ctx, m, command, stdin); (err == nil) != succeeds || !regexp.MustCompile(want).MatchString(out) {
+		s.Errorf("%s: %v, want %q", command, err, want)
+	}
 }
 
 // insists has him give an order until it is carried out. The other machines can be too busy to answer.
@@ -246,7 +262,7 @@ func (s *site) inspect(ctx context.Context, a, b, w *server) {
 		}
 		has(m, "systemctl is-system-running --wait || systemctl --failed", "running\n")
 		has(m, "systemctl is-active systemd-timesyncd apt-daily-upgrade.timer && test ! -e /usr/sbin/pollux-installer && grep -rh URIs: /etc/apt && efibootmgr",
-			"URIs: http://deb.debian.org/debian\nURIs: http://security.debian.org/debian-security\nB", "shimx64.efi")
+			strings.Repeat("URIs: http://deb.debian.org/debian\nURIs: http://security.debian.org/debian-security\n", 2)+"B", "shimx64.efi")
 		has(m, "xfs_info /var/lib/pollux", "reflink=1")
 		listening := s.types(ctx, m, "ss -Hltunp", "")
 		for line := range strings.Lines(listening) {

@@ -3,7 +3,6 @@ package lab
 import (
 	"context"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -23,16 +22,10 @@ func TestApplianceEncrypted(t *testing.T) {
 	a.eject()
 
 	const record, hostKey = "PATIENT-4711-DIAGNOSIS", "BEGIN OPENSSH PRIVATE KEY"
-	expect := func(command, stdin string, succeeds bool, want string) {
-		t.Helper()
-		if out, err := s.ssh(ctx, a, command, stdin); (err == nil) != succeeds || !regexp.MustCompile(want).MatchString(out) {
-			t.Errorf("%s: %v, want %q", command, err, want)
-		}
-	}
 	a.powerOn(ctx)
 	a.reads(ctx, "a login: ")
 	s.insists(ctx, a, "mountpoint /var/lib/pollux")
-	expect("xfs_info /var/lib/pollux", "", true, `(?s)/dev/mapper/pollux.*reflink=1`)
+	s.expect(ctx, a, "xfs_info /var/lib/pollux", "", true, `(?s)/dev/mapper/pollux.*reflink=1`)
 	s.types(ctx, a, "pollux setup --yes --admit b=host --check=false >/dev/null", "")
 	s.types(ctx, a, "cat >/var/lib/pollux/record && sync", record)
 	a.powerCut()
@@ -41,21 +34,21 @@ func TestApplianceEncrypted(t *testing.T) {
 	a.powerOn(ctx)
 	a.reads(ctx, "run pollux-unlock")
 	s.insists(ctx, a, "true")
-	expect("bash -lc true", "", true, "pollux-unlock")
-	expect("systemctl start pollux", "", false, "dependency")
-	expect("pollux daemon", "", false, "/var/lib/pollux")
-	expect("mkdir /var/lib/pollux/guests", "", false, "not permitted")
-	expect("pollux-unlock", "0"+key, false, "nothing was changed")
-	expect("ls -A /var/lib/pollux", "", true, "^$")
-	expect("pollux-unlock && sync", key+"\r\n", true, "The TPM will unlock it")
+	s.expect(ctx, a, "bash -lc true", "", true, "pollux-unlock")
+	s.expect(ctx, a, "systemctl start pollux", "", false, "dependency")
+	s.expect(ctx, a, "pollux daemon", "", false, "/var/lib/pollux")
+	s.expect(ctx, a, "mkdir /var/lib/pollux/guests", "", false, "not permitted")
+	s.expect(ctx, a, "pollux-unlock", "0"+key, false, "nothing was changed")
+	s.expect(ctx, a, "ls -A /var/lib/pollux", "", true, "^$")
+	s.expect(ctx, a, "pollux-unlock && sync", key+"\r\n", true, "The TPM will unlock it")
 	s.insists(ctx, a, "systemctl is-active pollux")
 	a.powerCut()
 
 	a.powerOn(ctx)
 	a.reads(ctx, "a login: ")
 	s.insists(ctx, a, "systemctl is-active pollux")
-	expect("cat /var/lib/pollux/record", "", true, record)
-	expect("pollux qualify --run-for 0 -o json | grep -A5 -E 'disk.(encryption|reflink)'", "", true, `(?s)encrypted with LUKS2.*supports reflinks`)
+	s.expect(ctx, a, "cat /var/lib/pollux/record", "", true, record)
+	s.expect(ctx, a, "pollux qualify --run-for 0 -o json | grep -A5 -E 'disk.(encryption|reflink)'", "", true, `(?s)encrypted with LUKS2.*supports reflinks`)
 	a.powerCut()
 
 	// The SSH key, on the system partition, shows that the search finds what is not encrypted.

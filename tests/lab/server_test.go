@@ -43,10 +43,13 @@ func (s *server) file(name string) string { return filepath.Join(s.l.Dir, s.name
 
 func (s *server) mac(card int) string { return fmt.Sprintf("52:54:00:4d:%02x:%02x", card, s.number) }
 
+// tap is the switch port of a NIC.
+func (s *server) tap(card int) string { return fmt.Sprintf("server%d-%d", s.number, card) }
+
 // attach gives it a drive. device is the emulator's, with its options.
 func (s *server) attach(file, device string, readOnly bool) {
 	id := fmt.Sprintf("drive%d", len(s.drives))
-	drive := "if=none,format=raw,cache=unsafe,discard=unmap,id=" + id + ",file=" + file
+	drive := "if=none,format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap,id=" + id + ",file=" + file
 	if readOnly {
 		drive += ",readonly=on"
 	}
@@ -109,7 +112,7 @@ func (s *server) powerOn(ctx context.Context) {
 	cmd.Args, cmd.ExtraFiles = append(cmd.Args, s.drives...), []*os.File{theirs}
 	for i, n := range s.cables {
 		var tap *os.File
-		check(s.l.switches.Do(func() (err error) { tap, err = addTap(fmt.Sprintf("server%d-%d", s.number, i), n); return err }))
+		check(s.l.switches.Do(func() (err error) { tap, err = addTap(s.tap(i), n); return err }))
 		defer tap.Close()
 		cmd.Args = append(cmd.Args, "-netdev", fmt.Sprintf("tap,id=net%d,fd=%d", i, 3+len(cmd.ExtraFiles)),
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=net%d,mac=%s,romfile=", i, s.mac(i)))

@@ -28,6 +28,7 @@ type Networks struct {
 
 	bridges bridges
 	taps    guestTaps
+	bonds   activeNICs
 	failed  string // the last error that was logged
 	used    bool   // a guest had a card at the last look
 }
@@ -44,7 +45,7 @@ func NewNetworks(cfg *config.Config, log *zap.Logger, events *records.Recorder) 
 
 // Look checks the networks and cards of the guests that this host may run. runs has the guests with a process here. elsewhere names, for each
 // network, another host on which its bridge has a cable. Look returns the guests that should announce their addresses because a network or card has
-// come back: until then switches may send their frames to the other host.
+// come back, or a bond has failed over: until then switches may send their frames to the wrong port.
 func (w *Networks) Look(guests []pact.Assignment, runs map[string]bool, elsewhere map[string]string) (announce []string) {
 	cards := slices.ContainsFunc(guests, func(a pact.Assignment) bool { return len(a.Spec.Nets) > 0 })
 	if !cards && !w.used {
@@ -60,8 +61,9 @@ func (w *Networks) Look(guests []pact.Assignment, runs map[string]bool, elsewher
 			back, err2 = w.lookAtBridges(links, states, guests, elsewhere)
 			err = errors.Join(err, err2)
 		}
+		failedOver := w.bonds.update(links)
 		for _, a := range guests {
-			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool { return slices.Contains(back, n.Network()) }) {
+			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool { return failedOver || slices.Contains(back, n.Network()) }) {
 				announce = append(announce, a.Guest)
 			}
 		}

@@ -5,6 +5,7 @@ package selfcheck
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -68,12 +69,14 @@ type Check struct {
 	last        atomic.Pointer[[]alarms.Trouble]
 	files       *cached.Value[Files]
 	permissions *cached.Value[permissions]
+	degraded    *cached.Value[[]alarms.Trouble]
 }
 
 // New makes a check that has not looked yet.
 func New(p Parts) *Check {
 	c := &Check{p: p}
 	c.files, c.permissions = cached.New(c.lookAtFiles), cached.New(c.lookAtPermissions)
+	c.degraded = cached.New(func() []alarms.Trouble { return watch.Degraded(os.DirFS("/sys")) })
 	return c
 }
 
@@ -103,7 +106,8 @@ func (c *Check) watch() {
 
 // look returns all troubles of this moment.
 func (c *Check) look() []alarms.Trouble {
-	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles())
+	degraded, _ := c.degraded.Get()
+	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles(), degraded)
 	if c.p.Seals != nil {
 		seen = append(seen, c.p.Seals()...)
 	}

@@ -32,6 +32,7 @@ func (in *Installer) ask(m plan.Machine, before plan.Answers) (plan.Answers, err
 			in.showDisks(m.Disks)
 		case plan.MainCard:
 			in.showCards(m.Cards)
+			in.tell("To bond NICs, enter several names separated by spaces.\n")
 		}
 		var err error
 		if a[q.Key], err = in.answer(q, cmp.Or(before[q.Key], q.Propose(m)), a, m); err != nil {
@@ -126,7 +127,7 @@ func (in *Installer) showCards(cards []plan.Card) {
 	in.table(rows)
 }
 
-func (in *Installer) showAnswers(a plan.Answers, d plan.Disk) {
+func (in *Installer) showAnswers(a plan.Answers, disks []plan.Disk) {
 	var rows [][]string
 	for _, q := range plan.Questions {
 		if a[q.Key] != "" {
@@ -134,6 +135,8 @@ func (in *Installer) showAnswers(a plan.Answers, d plan.Disk) {
 		}
 	}
 	in.table(rows)
-	about := strings.Join(strings.Fields(plan.Size(d.Bytes)+" "+d.Model+" "+d.Serial), " ")
-	in.tell("All data on %s (%s) will be erased. It %s.\n", d.Name, plain.Text(about), plain.Text(holds(d)))
+	for _, d := range disks {
+		about := strings.Join(strings.Fields(plan.Size(d.Bytes)+" "+d.Model+" "+d.Serial), " ")
+		in.tell("All data on %s (%s) will be erased. It %s.\n", d.Name, plain.Text(about), plain.Text(holds(d)))
+	}
 }

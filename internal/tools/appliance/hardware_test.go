@@ -37,6 +37,7 @@ func TestImagePackages(t *testing.T) {
 	for use, packages := range map[string]string{
 		"NICs of servers":  "firmware-intel-misc firmware-misc-nonfree firmware-bnx2x firmware-qlogic",
 		"driver injection": "ntfs-3g libwin-hivex-perl mtools xorriso",
+		"software mirror":  "mdadm efibootmgr",
 		"guests":           "ovmf seabios swtpm qemu-utils",
 	} {
 		for p := range strings.FieldsSeq(packages) {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/tools/appliance/plan"
@@ -78,7 +79,7 @@ func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	in.showAnswers(a, p.Disk)
+	in.showAnswers(a, p.Disks)
 	err = in.install(ctx, p)
 	return err == nil, err
 }
@@ -103,12 +104,12 @@ func (in *Installer) byHand(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		in.showAnswers(a, p.Disk)
-		name, err := in.line("Type the disk name to erase " + p.Disk.Name + " and install, or anything else to go back")
+		in.showAnswers(a, p.Disks)
+		names, err := in.line("Type each disk name to erase " + strings.Join(p.DiskNames(), " ") + " and install, or anything else to go back")
 		if err != nil {
 			return err
 		}
-		if name != p.Disk.Name {
+		if !p.ConfirmedBy(names) {
 			continue
 		}
 		if err := in.install(ctx, p); err != nil {
@@ -125,8 +126,10 @@ func (in *Installer) install(ctx context.Context, p *plan.Plan) error {
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(m.Disks, p.Disk) {
-		return fmt.Errorf("%s has changed since it was selected; no disk was modified", p.Disk.Name)
+	for _, d := range p.Disks {
+		if !slices.Contains(m.Disks, d) {
+			return fmt.Errorf("%s has changed since it was selected; no disk was modified", d.Name)
+		}
 	}
 	title := ""
 	for _, s := range p.Steps {
@@ -136,7 +139,7 @@ func (in *Installer) install(ctx context.Context, p *plan.Plan) error {
 		}
 		if err := in.Hardware.Do(ctx, s); err != nil {
 			in.Hardware.Release(ctx)
-			return fmt.Errorf("%s on %s: %w", title, p.Disk.Name, err)
+			return fmt.Errorf("%s on %s: %w", title, strings.Join(p.DiskNames(), " and "), err)
 		}
 	}
 	in.tell("\nInstalled. After the restart, log in as root here or over ssh: `pollux setup` starts automatically.\n")

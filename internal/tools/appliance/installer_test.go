@@ -77,7 +77,8 @@ func (b *bench) wrote(path string) string {
 
 const (
 	password  = "a dozen letters\n"
-	aWitness  = "witness\nw\nsda\n\ndhcp\n10.0.0.2\n\n\n\n\n\n" + password + password
+	aWitness  = "witness\nw\nsda\n\n\ndhcp\n10.0.0.2\n\n\n\n\n\n" + password + password
+	aMirror   = "witness\nw\nsdb\nsda\neno1 eno2\ndhcp\n\n\n\n\n\n\n\n" + password + password
 	fileOfOne = "role = 'witness'\nname = 'w'\ndisk = 'ONE'\nerase = true\ncard = 'eno1'\naddress = 'dhcp'\npassword_hash = '$6$salt$" + hash + "'\n"
 	hash      = "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 )
@@ -91,6 +92,8 @@ func TestNothingIsWrittenUnconfirmed(t *testing.T) {
 		"Enter to confirm":       {typed: aWitness + "\n", want: "All data on sda (480 GB ONE) will be erased. It contains ntfs"},
 		"yes to confirm":         {typed: aWitness + "yes\n"},
 		"another disk's name":    {typed: aWitness + "sdb\n"},
+		"one disk of a mirror":   {typed: aMirror + "sdb\n", want: "All data on sda (480 GB ONE) will be erased"},
+		"the mirror was swapped": {bench{swapAt: 2}, aMirror + "sdb sda\n", "sda has changed since it was"},
 		"a disk was swapped":     {bench{swapAt: 2}, aWitness + "sda\n", "has changed since it was"},
 		"a file does not erase":  {bench{file: strings.Replace(fileOfOne, "true", "false", 1)}, "", "no disk was modified"},
 		"a file of another":      {bench{file: strings.Replace(fileOfOne, "ONE", "NINE", 1)}, "", "disk \"NINE\" not found"},
@@ -106,7 +109,7 @@ func TestNothingIsWrittenUnconfirmed(t *testing.T) {
 // Wrong answers are asked for again. Who goes back keeps what he does not change.
 func TestSomebodyCorrectsHimself(t *testing.T) {
 	b := &bench{}
-	again := "\nW!\n\nsdb\n\n\nnone\n\n\n\n\n\nshort\n" + password + "not the same at all\n" + password + password
+	again := "\nW!\n\nsdb\n\n\n\nnone\n\n\n\n\n\nshort\n" + password + "not the same at all\n" + password + password
 	shown, err := b.run(t, aWitness+"no\n"+again+"sdb\n\n")
 	if err != nil || strings.Contains(shown, "dozen") {
 		t.Fatalf("%v\n%s", err, shown)

@@ -29,6 +29,7 @@ type device struct {
 	Name, Type, Model, Serial, WWN string
 	FSType, PTType, Label          string
 	Size                           int64
+	SectorBytes                    int `json:"log-sec"`
 	RO                             bool
 	Mountpoint                     string
 	Children                       []device
@@ -38,7 +39,7 @@ func devices(ctx context.Context) ([]device, error) {
 	if _, err := command(ctx, "", plan.Settle...); err != nil {
 		return nil, err
 	}
-	out, err := command(ctx, "", "lsblk", "--json", "--bytes", "--output", "NAME,TYPE,MODEL,SERIAL,WWN,FSTYPE,PTTYPE,LABEL,SIZE,RO,MOUNTPOINT")
+	out, err := command(ctx, "", "lsblk", "--json", "--bytes", "--output", "NAME,TYPE,MODEL,SERIAL,WWN,FSTYPE,PTTYPE,LABEL,SIZE,LOG-SEC,RO,MOUNTPOINT")
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func disks(devices []device) (all []plan.Disk) {
 		if d.Type != "disk" || d.Size == 0 { // a management controller's drive with nothing in it
 			continue
 		}
-		disk := plan.Disk{Name: d.Name, Model: strings.TrimSpace(d.Model), Serial: strings.TrimSpace(d.Serial), WWN: d.WWN, Bytes: d.Size}
+		disk := plan.Disk{Name: d.Name, Model: strings.TrimSpace(d.Model), Serial: strings.TrimSpace(d.Serial), WWN: d.WWN, Bytes: d.Size, SectorBytes: d.SectorBytes}
 		var holds []string
 		for _, part := range d.all() {
 			if part.FSType != "" {
@@ -87,7 +88,7 @@ func disks(devices []device) (all []plan.Disk) {
 				disk.Taken = "is in use"
 			case strings.HasSuffix(part.FSType, "_raid_member") && part.FSType != "linux_raid_member":
 				// Intel VROC and its like leave the mirroring to the system. Installing would wipe the metadata, and mirror nothing.
-				disk.Taken = "is part of a firmware RAID, which is not supported: delete the array in the firmware setup, or use a hardware RAID controller"
+				disk.Taken = "is part of a firmware RAID, which is not supported: delete the array in the firmware setup and choose a mirror here, or use a hardware RAID controller"
 			case part.RO:
 				disk.Taken = "is read-only"
 			}

@@ -29,7 +29,7 @@ func (c *copyist) Read(b []byte) (int, error) {
 }
 
 func TestRecoveryKeyMustBeTypedBack(t *testing.T) {
-	const questions = "witness\nw\nsda\n\ndhcp\n\n\n\n\n\ntpm\n"
+	const questions = "witness\nw\nsda\n\n\ndhcp\n\n\n\n\n\ntpm\n"
 	for typed, installs := range map[string]bool{"\n\nsda": false, "\nKEY0\n\nKEY\nsda": true, "\nKEY\nback\n" + questions + "sda": true} {
 		b, c := &bench{}, &copyist{lines: strings.Split(questions+typed, "\n")}
 		in := &Installer{Hardware: b, In: bufio.NewReader(c), Out: &c.screen, Secret: func() (string, error) { return "a dozen letters", nil }}

@@ -29,6 +29,8 @@ func (Server) Do(ctx context.Context, s plan.Step) error {
 func (Server) Release(ctx context.Context) {
 	_, _ = command(ctx, "", "umount", "--recursive", plan.Root) // it may not have come so far
 	_, _ = command(ctx, "", "cryptsetup", "close", plan.Volume)
+	_, _ = command(ctx, "", plan.Settle...) // udev may have the array open
+	_, _ = command(ctx, "", "mdadm", "--stop", plan.Array)
 }
 
 func write(root string, f plan.File) error {

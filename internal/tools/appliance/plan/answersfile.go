@@ -35,8 +35,10 @@ func Read(file []byte, m Machine) (Answers, error) {
 			wrong = append(wrong, fmt.Errorf("%s: %w", q.Key, err))
 		}
 	}
-	if d, err := m.disk(a[Target]); err == nil && !d.isKnownAs(a[Target]) && !m.hasOnly(d) {
-		wrong = append(wrong, fmt.Errorf("%s: %s is not a stable disk name across boots and servers: use the serial number or WWN", Target, d.Name))
+	for _, key := range []Key{Target, MirrorDisk} {
+		if d, err := m.disk(a[key]); err == nil && !d.isKnownAs(a[key]) && !m.hasOnly(d) {
+			wrong = append(wrong, fmt.Errorf("%s: %s is not a stable disk name across boots and servers: use the serial number or WWN", key, d.Name))
+		}
 	}
 	if !confirmed {
 		wrong = append(wrong, errors.New("all data on the disk will be erased: confirm with erase = true"))

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,17 +17,22 @@ const (
 	// bridge is the guests' own.
 	bridge    = "br0"
 	proxyFile = "/etc/apt/apt.conf.d/50proxy"
+	// notRequired ends the .network file of an interface that the boot does not wait for.
+	notRequired = "\n[Link]\nRequiredForOnline=no\n"
 )
 
 // files are those in which machines differ. What all have alike is in packaging/appliance/system.
 func files(a Answers, m Machine, id Identity) []File {
+	efiMount := fmt.Sprintf("UUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\n", id.efi()[:4], id.efi()[4:])
+	if a.mirrored() { // pollux-mirror mounts each disk's EFI partition to update it
+		efiMount = ""
+	}
 	all := []File{
 		{Path: "/etc/machine-id", Text: strings.ReplaceAll(id.Machine, "-", "") + "\n"},
 		{Path: "/etc/hostname", Text: a[Name] + "\n"},
 		{Path: "/etc/hosts", Text: "127.0.0.1 localhost\n::1 localhost\n127.0.1.1 " + a[Name] + "\n"},
 		// By UUID: an earlier installation on another disk has the same labels.
-		{Path: "/etc/fstab", Text: fmt.Sprintf("UUID=%s / ext4 errors=remount-ro 0 1\nUUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\n%s",
-			id.System, id.efi()[:4], id.efi()[4:], stateMount(a, id))},
+		{Path: "/etc/fstab", Text: "UUID=" + id.System + " / ext4 errors=remount-ro 0 1\n" + efiMount + stateMount(a, id)},
 		{Path: "/etc/default/grub.d/pollux.cfg", Text: fmt.Sprintf("GRUB_TIMEOUT=2\nGRUB_CMDLINE_LINUX=\"%s\"\n", kernelOptions(a, m))},
 	}
 	if a.Encrypted() {
@@ -58,32 +64,31 @@ func kernelOptions(a Answers, m Machine) string {
 }
 
 // network is for systemd-networkd. Cards are known by their MAC address: their names change when another one is plugged in.
-func network(a Answers, m Machine) (all []File) {
-	add := func(name, text string) {
-		all = append(all, File{Path: "/etc/systemd/network/" + name, Text: text})
-	}
-	mac := func(key Key) string {
-		c, _ := m.card(a[key]) // was checked
-		return c.MAC
-	}
-	match := func(key Key) string { return "[Match]\nPermanentMACAddress=" + mac(key) + "\n\n[Network]\n" }
+func network(a Answers, m Machine) []File {
+	main, guests, replication := uplinkOf(MainCard, a, m), uplinkOf(GuestCard, a, m), uplinkOf(ReplicationCard, a, m)
+	all := slices.Concat(main.files, guests.files, replication.files)
+	add := func(name, text string) { all = append(all, networkFile(name, text)) }
 	const mute = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n"
 
-	port, onBridge := MainCard, addressing(a)
+	port, onBridge := main, addressing(a)
 	if !a.host() || a[GuestCard] != "" {
-		add("10-main.network", match(MainCard)+addressing(a))
-		port, onBridge = GuestCard, mute+"\n[Link]\nRequiredForOnline=no\n"
+		add("10-main.network", main.match+addressing(a))
+		port, onBridge = guests, mute+notRequired
 	}
 	if a.host() {
 		// With the card's MAC address it gets what DHCP has reserved for the card, and keeps it while guests come and go.
-		add("20-"+bridge+".netdev", "[NetDev]\nName="+bridge+"\nKind=bridge\nMACAddress="+mac(port)+"\n\n[Bridge]\nSTP=no\n")
-		add("20-"+bridge+".network", "[Match]\nName="+bridge+"\n\n[Network]\n"+onBridge)
-		add("20-"+bridge+"-port.network", match(port)+"Bridge="+bridge+"\n")
+		add("20-"+bridge+".netdev", "[NetDev]\nName="+bridge+"\nKind=bridge\nMACAddress="+port.mac+"\n\n[Bridge]\nSTP=no\n")
+		add("20-"+bridge+".network", matchName(bridge)+onBridge)
+		add("20-"+bridge+"-port.network", port.match+"Bridge="+bridge+"\n")
 	}
 	if a.cable() {
-		add("30-replication.network", match(ReplicationCard)+fixed(a[ReplicationAddress])+mute+"\n[Link]\nRequiredForOnline=no\n")
+		add("30-replication.network", replication.match+fixed(a[ReplicationAddress])+mute+notRequired)
 	}
 	return all
+}
+
+func networkFile(name, text string) File {
+	return File{Path: "/etc/systemd/network/" + name, Text: text}
 }
 
 // fixed is an address that stays while the other end of its cable is off.

@@ -25,6 +25,7 @@ type Disk struct {
 	Name               string // the kernel's, which may be another one after the next start
 	Model, Serial, WWN string
 	Bytes              int64
+	SectorBytes        int    // logical
 	Holds              string // what is on it, for people; "": nothing that is known
 	Taken              string // why it must stay as it is; "": it need not
 }

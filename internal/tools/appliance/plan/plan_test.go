@@ -77,6 +77,13 @@ func TestWrongAnswersAreRefused(t *testing.T) {
 		"disk = 'STICK'":               "sdc contains the installer",
 		"disk = 'CARD'":                "smaller than 16 GB",
 		"disk = '/dev/sda'":            "serial number or WWN",
+		"mirror_disk = '0x6001'":       "already the first disk",
+		"mirror_disk = 'sdb'":          "mirror_disk: sdb is not a stable",
+		"mirror_disk = 'STICK'":        "sdc contains the installer",
+		"card = 'eno1 eno1'":           "listed twice",
+		"card = ['eno1', 'eth0']":      `"eth0" not found`,
+		"card = ','":                   "not a valid NIC",
+		"bond_mode = '802.3ad'":        "has no effect",
 		"erase":                        "erase = true",
 		"erase = false":                "erase = true",
 		"erase = 'no'":                 "erase = true",
@@ -103,6 +110,8 @@ func TestWrongAnswersAreRefused(t *testing.T) {
 		"recovery_key = 'secret'":      "has no effect",
 
 		"encryption = 'tpm'|recovery_key = 'secret'":                    "32 to 256 characters",
+		"card = 'eno1 eno2'|bond_mode = 'balance-rr'":                   "use active-backup",
+		"card = 'eno1 eno2'|guest_card = 'ens1f0 eno2'":                 "eno2 is already in use",
 		"guest_card = '3C-EC-EF-00-00-01'":                              "eno1 is already in use",
 		"guest_card = 'eno2'|replication_card = 'eno2'":                 "eno2 is already in use",
 		"replication_card = 'eno2'":                                     "replication_address: a value is required",
@@ -207,6 +216,19 @@ func TestFiles(t *testing.T) {
 			"/root/.ssh/authorized_keys":         "",
 			roleFile:                             "witness\n",
 		},
+		"card = ['eno2', 'eno1']": {
+			net + "05-bond0.netdev":        "MACAddress=3c:ec:ef:00:00:02\n\n[Bond]\nMode=active-backup\nMIIMonitorSec=100ms\n",
+			net + "05-bond0-port0.network": "00:02\n\n[Network]\nBond=bond0\n",
+			net + "05-bond0-port1.network": "00:01\n\n[Network]\nBond=bond0\n",
+			net + "20-br0.netdev":          "MACAddress=3c:ec:ef:00:00:02\n",
+			net + "20-br0-port.network":    "Name=bond0\n\n[Network]\nBridge=br0\n",
+		},
+		"guest_card = 'eno2, ens1f0'|bond_mode = '802.3ad'": {
+			net + "05-bond0.netdev":     "",
+			net + "05-bond1.netdev":     "Mode=802.3ad\n",
+			net + "20-br0-port.network": "Name=bond1\n",
+		},
+		"role = 'witness'|card = 'eno1 eno2'":            {net + "10-main.network": "Name=bond0\n\n[Network]\nAddress=10.0.0.5/24\n"},
 		"address = '2001:db8::5/64'|gateway = 'fe80::1'": {net + "20-br0.network": "Gateway=fe80::1\nAddress=2001:db8::5/64\n"},
 	} {
 		_, files := planned(t, with(strings.Split(lines, "|")...))

@@ -23,6 +23,7 @@ const (
 	Role               Key = "role"
 	Name               Key = "name"
 	Target             Key = "disk"
+	MirrorDisk         Key = "mirror_disk"
 	MainCard           Key = "card"
 	Address            Key = "address"
 	Gateway            Key = "gateway"
@@ -30,6 +31,7 @@ const (
 	GuestCard          Key = "guest_card"
 	ReplicationCard    Key = "replication_card"
 	ReplicationAddress Key = "replication_address"
+	BondMode           Key = "bond_mode"
 	TimeServers        Key = "time_servers"
 	Proxy              Key = "proxy"
 	KernelOptions      Key = "kernel_options"
@@ -67,6 +69,7 @@ var Questions = []Question{
 	{Role, "Role (host or witness)", true, nil, checkRole},
 	{Name, "Member name", true, nil, checkName},
 	{Target, "Disk to install on", true, nil, checkDisk},
+	{MirrorDisk, "Second disk for a RAID 1 mirror (optional)", false, nil, checkMirrorDisk},
 	{MainCard, "NIC for management and cluster traffic", true, nil, checkCard},
 	{Address, "Management address (such as 10.0.0.5/24, or dhcp)", true, nil, checkAddress},
 	{Gateway, "Gateway", false, Answers.static, checkGateway},
@@ -74,6 +77,7 @@ var Questions = []Question{
 	{GuestCard, "Separate NIC for guests (optional)", false, Answers.host, checkGuestCard},
 	{ReplicationCard, "NIC for the replication link to the other host", false, Answers.host, checkReplicationCard},
 	{ReplicationAddress, "Replication address (such as 10.77.2.1/24)", true, Answers.cable, checkReplicationAddress},
+	{BondMode, "Bond mode (active-backup, or 802.3ad for LACP)", false, Answers.bonded, checkBondMode},
 	{TimeServers, "NTP servers (instead of the DHCP and Debian defaults)", false, nil, checkTimeServers},
 	{Proxy, "Proxy for updates (such as http://proxy:3128)", false, nil, checkProxy},
 	{KernelOptions, "Kernel options", false, nil, checkKernelOptions},
@@ -92,6 +96,9 @@ func (q Question) Open(a Answers) bool { return q.when == nil || q.when(a) }
 func (q Question) Propose(m Machine) string {
 	if q.Key == Role {
 		return host
+	}
+	if q.Key == BondMode {
+		return activeBackup
 	}
 	if i := slices.IndexFunc(m.Cards, func(c Card) bool { return c.Link }); q.Key == MainCard && i >= 0 {
 		return m.Cards[i].Name
@@ -145,7 +152,7 @@ func checkDisk(text string, _ Answers, m Machine) error {
 }
 
 func checkCard(text string, _ Answers, m Machine) error {
-	_, err := m.card(text)
+	_, err := m.cards(text)
 	return err
 }
 
@@ -158,13 +165,14 @@ func checkReplicationCard(text string, a Answers, m Machine) error {
 }
 
 func checkFreeCard(text string, a Answers, m Machine, before ...Key) error {
-	c, err := m.card(text)
+	cards, err := m.cards(text)
 	if err != nil {
 		return err
 	}
 	for _, key := range before {
-		if other, _ := m.card(a[key]); other == c {
-			return fmt.Errorf("%s is already in use: choose another NIC, or none", c.Name)
+		taken, _ := m.cards(a[key])
+		if i := slices.IndexFunc(cards, func(c Card) bool { return slices.Contains(taken, c) }); i >= 0 {
+			return fmt.Errorf("%s is already in use: choose another NIC, or none", cards[i].Name)
 		}
 	}
 	return nil

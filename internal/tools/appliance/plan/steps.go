@@ -1,9 +1,7 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -28,7 +26,7 @@ func (id Identity) efi() string { return strings.ToUpper(id.EFI[:8]) }
 
 // Plan is an installation.
 type Plan struct {
-	Disk  Disk // the only one that is written to
+	Disks []Disk // the only ones that are written to
 	Steps []Step
 }
 
@@ -42,29 +40,44 @@ type Step struct {
 	File *File
 }
 
+func run(words ...string) Step        { return Step{Command: words} }
+func inside(words ...string) Step     { return run(append([]string{"chroot", Root}, words...)...) }
+func given(input string, s Step) Step { s.Input = input; return s }
+
+// DiskNames are the kernel's names of the disks that are erased.
+func (p *Plan) DiskNames() (all []string) {
+	for _, d := range p.Disks {
+		all = append(all, d.Name)
+	}
+	return all
+}
+
+// ConfirmedBy reports whether a typed line names exactly the disks that are erased.
+func (p *Plan) ConfirmedBy(line string) bool { return slices.Equal(words(line), p.DiskNames()) }
+
 // New plans the installation for answers that were checked.
 func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	d, err := m.disk(a[Target])
 	if err != nil {
 		return nil, err
 	}
-	run := func(words ...string) Step { return Step{Command: words} }
-	inside := func(words ...string) Step { return run(append([]string{"chroot", Root}, words...)...) }
-	given := func(input string, s Step) Step { s.Input = input; return s }
-	p := &Plan{Disk: d}
+	p, l := &Plan{Disks: []Disk{d}}, singleLayout(d, id)
+	if a.mirrored() {
+		second, err := m.disk(a[MirrorDisk])
+		if err != nil {
+			return nil, err
+		}
+		p.Disks, l = append(p.Disks, second), mirrorLayout(d, second)
+	}
 	add := func(title string, steps ...Step) {
 		steps[0].Title = title
 		p.Steps = append(p.Steps, steps...)
 	}
-	efi, system, state := d.partition(1), d.partition(2), d.partition(3)
-
+	add("Partitioning", l.create...)
 	add("Creating file systems",
-		given(partitions(d.Bytes), run("sfdisk", "--quiet", "--lock", "--wipe", "always", "--wipe-partitions", "always", "/dev/"+d.Name)),
-		run(Settle...),
-		run("mkfs.vfat", "-F", "32", "-i", id.efi(), efi),
-		run("mkfs.ext4", "-q", "-F", "-L", "system", "-U", id.System, system),
-		run("mount", "--mkdir", "-t", "ext4", system, Root))
-	add("Preparing "+stateDir, formatState(a, id, state)...)
+		run("mkfs.ext4", "-q", "-F", "-L", "system", "-U", id.System, l.system),
+		run("mount", "--mkdir", "-t", "ext4", l.system, Root))
+	add("Preparing "+stateDir, formatState(a, id, l.state)...)
 	add("Copying the system",
 		run("cp", "--archive", Source+"/.", Root),
 		run("chattr", "+i", Root+stateDir)) // not even root can write there while it is not mounted
@@ -74,7 +87,6 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	}
 	add("Writing the configuration", written...)
 	logins := []Step{
-		run("mount", "--mkdir", "-t", "vfat", efi, Root+"/boot/efi"),
 		run("mount", "--bind", "/dev", Root+"/dev"),
 		run("mount", "-t", "proc", "proc", Root+"/proc"),
 		run("mount", "-t", "sysfs", "sysfs", Root+"/sys"),
@@ -86,29 +98,14 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 		logins = append(logins, given("root:"+a[PasswordHash]+"\n", inside("chpasswd", "--encrypted")))
 	}
 	add("Generating keys", logins...)
-	// Some firmware forgets its boot entries, or has no room for one more. It finds the copy in the place for removable media.
-	grub := inside("grub-install", "--target=x86_64-efi", "--uefi-secure-boot", "--force-extra-removable").Command
-	add("Installing the boot loader",
-		Step{Command: []string{"mount", "-t", "efivarfs", "efivarfs", Root + "/sys/firmware/efi/efivars"}, Else: []string{"true"}},
-		Step{Command: grub, Else: append(slices.Clone(grub), "--no-nvram")},
+	efivars := Step{Command: []string{"mount", "-t", "efivarfs", "efivarfs", Root + "/sys/firmware/efi/efivars"}, Else: []string{"true"}}
+	add("Installing the boot loader", slices.Concat([]Step{efivars}, l.bootLoader, []Step{
 		run(Settle...), // without the link of its UUID, GRUB would name the root by the kernel's name
-		inside("update-grub"))
+		inside("update-grub"),
+	})...)
 	add("Finishing",
 		run("sync"), // whoever finds the last file takes the system for complete
 		Step{File: &File{Path: roleFile, Text: a[Role] + "\n"}},
 		run("umount", "--recursive", Root))
 	return p, nil
-}
-
-// partitions is the table, for sfdisk. Guests that fill their partition leave the system its room.
-func partitions(bytes int64) string {
-	system := min(max(bytes>>30/8, 7), 32)
-	return fmt.Sprintf("label: gpt\nsize=512MiB, type=uefi\nsize=%dGiB, type=linux\ntype=linux\n", system)
-}
-
-func (d Disk) partition(n int) string {
-	if last := d.Name[len(d.Name)-1]; last >= '0' && last <= '9' { // nvme0n1p1
-		return "/dev/" + d.Name + "p" + strconv.Itoa(n)
-	}
-	return "/dev/" + d.Name + strconv.Itoa(n)
 }
