@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
 )
@@ -105,7 +106,7 @@ func DiscardAhead(dir string) error {
 		}
 	}
 	// The disks go before their marks: without its mark a disk would pass for an image.
-	if err := removeAll(dir, func(name string) bool { return slices.Contains(names, name) }); err != nil {
+	if err := removeAll(dir, func(name string) bool { return slices.Contains(names, strings.TrimSuffix(name, cbt.Suffix)) }); err != nil {
 		return err
 	}
 	others := false // disks that were here before

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
@@ -33,7 +34,7 @@ func copyAhead(cfg *config.Config, a pact.Assignment) error {
 		}
 		err = errors.Join(durable.SyncDir(dir), mark.Write(disk, mark.Mark{State: mark.Inconsistent, Since: 3}))
 		_, failed = f.WriteString(strings.Repeat("part", 128))
-		err = errors.Join(err, failed, f.Sync(), f.Close())
+		err = errors.Join(err, failed, f.Sync(), f.Close(), os.WriteFile(disk+cbt.Suffix, nil, 0o600))
 	}
 	return err
 }
