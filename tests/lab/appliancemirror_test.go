@@ -28,13 +28,14 @@ mirror_disk = "SECOND"
 erase = true
 card = [%q, %q]
 address = %q
+gateway = %q
 replication_card = [%q, %q]
 replication_address = %q
 encryption = "tpm"
 recovery_key = "0123456789abcdef0123456789abcdef"
 ssh_keys = [%q]
 kernel_options = %q
-`, a.mac(0), a.mac(1), LAN.prefix(1), a.mac(2), a.mac(3), Replication.prefix(1), public, emulatedKernel)
+`, a.mac(0), a.mac(1), LAN.prefix(1), LAN.Address(routerAddress), a.mac(2), a.mac(3), Replication.prefix(1), public, emulatedKernel)
 	s.must("the answer file is written", os.WriteFile(a.file("toml"), []byte(answers), 0o644))
 	image := s.image(ctx, deb, "image.iso", a.file("toml"))
 	boot := func() {
@@ -49,15 +50,15 @@ kernel_options = %q
 		a.presses("0")
 		t.Log(a.reads(ctx, "Installed."))
 		a.restarts(ctx)
-		a.eject()
-		boot()
+		boot() // from the image, which must not install again
 		s.expect(ctx, a, "cat /proc/mdstat; ls -A /var/lib/pollux", "", true, `(?s)\[UU\].*<none>\n$`)
 		s.expect(ctx, a, "systemctl is-system-running --wait || systemctl --failed", "", true, "^running")
 	}
 	install()
 	s.types(ctx, a, "pollux setup --yes --admit b=host --check=false >/dev/null", "")
 	s.patience(ctx, a)
-	s.expect(ctx, a, "cat /sys/class/net/br0/address "+ConfigFile, "", true, "(?s)^"+a.mac(0)+`.*replication_address = "`+Replication.Address(1).String())
+	s.expect(ctx, a, "cat /sys/class/net/br0/address "+ConfigFile, "", true,
+		fmt.Sprintf(`(?s)^%s.*cluster_address = "%s.*replication_address = "%s`, a.mac(0), LAN.Address(1), Replication.Address(1)))
 	s.types(ctx, a, "! pollux status | grep degraded", "")
 	s.failOverBond(ctx, a)
 
@@ -79,6 +80,7 @@ kernel_options = %q
 		s.expect(ctx, a, "pollux-mirror add "+disk, "", false, refusal)
 	}
 	s.types(ctx, a, "wipefs --all /dev/nvme0n1 && pollux-mirror add /dev/nvme0n1", "")
+	s.types(ctx, a, "update-initramfs -u", "") // as a kernel update does
 	s.expect(ctx, a, "sysctl dev.raid.speed_limit_min=2000000 dev.raid.speed_limit_max=2000000; mdadm --wait /dev/md/pollux; sync; cat /proc/mdstat", "", true, `\[UU\]`)
 	a.powerCut()
 

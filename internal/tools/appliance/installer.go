@@ -153,5 +153,5 @@ func identity() plan.Identity {
 		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 	}
-	return plan.Identity{Machine: uuid(), EFI: uuid(), System: uuid(), State: uuid(), LUKS: uuid()}
+	return plan.Identity{Machine: uuid(), EFI: uuid(), System: uuid(), State: uuid(), LUKS: uuid(), Array: uuid()}
 }

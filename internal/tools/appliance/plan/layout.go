@@ -15,6 +15,7 @@ type layout struct {
 	system, state string // block devices
 	create        []Step // creates them, and the EFI file systems
 	bootLoader    []Step
+	finish        []Step // follows roleFile
 }
 
 func singleLayout(d Disk, id Identity) layout {

@@ -38,10 +38,13 @@ func checkMirrorDisk(text string, a Answers, m Machine) error {
 
 // mirrorLayout puts the system and state_dir into one partitioned array, so that they can't be assembled from different disks. Each disk has
 // its own EFI partition outside it, because firmware may write there. pollux-mirror (packaging/appliance/system) relies on this layout.
-func mirrorLayout(first, second Disk) layout {
+func mirrorLayout(first, second Disk, id Identity) layout {
 	bytes := min(first.Bytes, second.Bytes)
 	table := fmt.Sprintf("%ssize=%dMiB, type=raid\n", efiPartition, bytes>>20-efiMiB-mirrorSlackMiB)
 	array := Disk{Name: arrayName}
+	// Without an ARRAY line, each new initramfs would also list an old array of the same name on another disk.
+	conf := File{Path: "/etc/mdadm/mdadm.conf", Text: "MAILADDR root\nARRAY /dev/md/pollux UUID=" + id.Array + "\n"}
+	updateBoot := inside("pollux-mirror", "update-boot")
 	return layout{
 		system: array.partition(1), state: array.partition(2),
 		create: slices.Concat(first.writeTable(table), second.writeTable(table), []Step{
@@ -49,9 +52,10 @@ func mirrorLayout(first, second Disk) layout {
 			run("mkfs.vfat", "-F", "32", second.partition(1)),
 			// An initial resync would copy only free space, for hours. With homehost=any, the image's initramfs assembles the array.
 			run("mdadm", "--create", Array, "--run", "--level=1", "--raid-devices=2", "--metadata=1.2", "--bitmap=internal", "--assume-clean",
-				"--homehost=any", "--name=pollux", first.partition(2), second.partition(2)),
+				"--homehost=any", "--name=pollux", "--uuid="+id.Array, first.partition(2), second.partition(2)),
 			run(Settle...),
 		}, array.writeTable(partitions(bytes))),
-		bootLoader: []Step{{File: &bootHook}, inside("pollux-mirror", "update-boot")},
+		bootLoader: []Step{{File: &conf}, {File: &bootHook}, updateBoot},
+		finish:     []Step{run("sync"), updateBoot}, // now it also marks the EFI partitions as installed
 	}
 }

@@ -19,7 +19,7 @@ const (
 var Settle = []string{"udevadm", "settle", "--timeout=600"}
 
 // Identity is what no two machines may share: random UUIDs.
-type Identity struct{ Machine, EFI, System, State, LUKS string }
+type Identity struct{ Machine, EFI, System, State, LUKS, Array string }
 
 // efi is as much of its UUID as FAT has room for.
 func (id Identity) efi() string { return strings.ToUpper(id.EFI[:8]) }
@@ -67,7 +67,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.Disks, l = append(p.Disks, second), mirrorLayout(d, second)
+		p.Disks, l = append(p.Disks, second), mirrorLayout(d, second, id)
 	}
 	add := func(title string, steps ...Step) {
 		steps[0].Title = title
@@ -105,7 +105,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	})...)
 	add("Finishing",
 		run("sync"), // whoever finds the last file takes the system for complete
-		Step{File: &File{Path: roleFile, Text: a[Role] + "\n"}},
-		run("umount", "--recursive", Root))
+		Step{File: &File{Path: roleFile, Text: a[Role] + "\n"}})
+	p.Steps = slices.Concat(p.Steps, l.finish, []Step{run("umount", "--recursive", Root)})
 	return p, nil
 }
