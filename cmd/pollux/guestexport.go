@@ -101,6 +101,7 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 	if err != nil {
 		return fmt.Errorf("the export did not start: %w", cmp.Or(context.Cause(ctx), err))
 	}
+	export.LowerPriority()
 	p.notice.stop() // the streams belong to the backup program now
 	tell := o.Stdout
 	if len(o.Program) > 0 {

@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -28,8 +26,6 @@ const (
 	markMax       = 1 << 30
 	dialEvery     = 10 * time.Millisecond
 	complaintsMax = 500
-	// childNice lets the replicas on this host run first.
-	childNice = 10
 )
 
 // findTools says what has to be installed.
@@ -47,11 +43,7 @@ func runChild(cmd *exec.Cmd) error {
 	runtime.LockOSThread() // the signal comes when the thread ends that has started it
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, childNice) // it may have exited
-	return cmd.Wait()
+	return cmd.Run()
 }
 
 // runTool runs one of QEMU's in a directory.
