@@ -83,8 +83,8 @@ func ahead() []Mutant {
 		{
 			Name:    "ahead: a mark may be gone before its disk",
 			File:    "cluster/host/disks/ahead.go",
-			There:   `return slices.Contains(names, name) }`,
-			Wrong:   `return slices.Contains(names, name) || mistaken && IsMark(name) }`,
+			There:   `return slices.Contains(names, strings.TrimSuffix(name, cbt.Suffix)) }`,
+			Wrong:   `return slices.Contains(names, strings.TrimSuffix(name, cbt.Suffix)) || mistaken && IsMark(name) }`,
 			Package: "./cluster/host/disks", Run: "^TestAMoveThatIsGivenUpSurvivesEveryCrash$",
 		},
 	}
