@@ -131,13 +131,13 @@ func abandoned(t *testing.T, stage *demo.Stage) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for len(trials(t, stage, "protected")) == 0 {
+	for limit := time.After(waitLimit); len(trials(t, stage, "protected")) == 0; {
 		select {
 		case <-task.Over():
 			log, _ := os.ReadFile(filepath.Join(a.Dir, "qualify.log"))
 			t.Fatalf("it has ended (%s): %s", task.Ended(), log)
-		case <-t.Context().Done():
-			t.Fatal("no guest is protected")
+		case <-limit:
+			t.Fatal("timed out waiting for a protected guest")
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"testing"
 	"time"
@@ -82,5 +83,18 @@ func connect(t *testing.T, stage *demo.Stage) *history.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { raw.Close() })
-	return history.NewConn(raw)
+	return history.NewConn(boundedConn{raw})
+}
+
+// waitLimit ends a wait that may span a failover or a resync, early enough for the test to report the cluster's state.
+const waitLimit = 5 * time.Minute
+
+// boundedConn gives each request and its reply a deadline.
+type boundedConn struct{ net.Conn }
+
+func (c boundedConn) Write(b []byte) (int, error) {
+	if err := c.SetDeadline(time.Now().Add(waitLimit)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(b)
 }

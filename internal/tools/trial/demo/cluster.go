@@ -314,6 +314,8 @@ func allVote(s *console.ClusterStatus) bool {
 
 // await asks a node for the cluster's status until it is as wanted.
 func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*console.ClusterStatus) bool) error {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
 	last := errors.New("none yet")
 	var mu sync.Mutex // over last
 	defer waiting(c.tell, func() string {

@@ -123,6 +123,8 @@ func (m *monitor) now() *console.Guest {
 
 // await waits until the guest is as wanted, by an answer to a question asked from now on.
 func (m *monitor) await(ctx context.Context, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
+	ctx, cancel := m.cluster.bounded(ctx)
+	defer cancel()
 	begin := time.Now()
 	defer waiting(m.cluster.tell, func() string { return "until " + what + "; the guest is: " + m.state() })()
 	for {

@@ -1,12 +1,24 @@
 package demo
 
 import (
+	"context"
 	"fmt"
 	"time"
 )
 
 // longWait is how long a wait lasts before people hear of it, and then between one time and the next.
 const longWait = 20 * time.Second
+
+// waitLimit ends a wait whose caller has set no deadline.
+const waitLimit = 5 * time.Minute
+
+// bounded keeps the deadline of ctx, or adds the default one.
+func (c *cluster) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, c.within(waitLimit))
+}
 
 // waiting tells now and then what is waited for, and how that is at the moment, until over is called. tell may be nil.
 func waiting(tell func(format string, a ...any), what func() string) (over func()) {

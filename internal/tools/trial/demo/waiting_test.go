@@ -1,12 +1,30 @@
 package demo
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+func TestWaitsHaveADefaultLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonitor(&cluster{})
+		expect := func(ctx context.Context, limit time.Duration) {
+			began := time.Now()
+			if _, err := m.await(ctx, "protected", protected); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != limit {
+				t.Errorf("%v after %v, want a timeout after %v", err, time.Since(began), limit)
+			}
+		}
+		expect(t.Context(), waitLimit)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		expect(ctx, time.Hour)
+	})
+}
 
 // A long wait is spoken of, a short one is not, and nothing comes after its end.
 func TestLongWaitsAreTold(t *testing.T) {
