@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every fuzz target for so long, as many at a time as there are processors: fuzz.sh GO FUZZTIME
+# Runs the fuzz targets below some directories for so long, as many at a time as there are processors: fuzz.sh GO FUZZTIME DIRECTORY...
 # `go test -fuzz` links a package's test program anew for each of its targets. Here it is built once, and while the next is
 # built, its targets run. What they find is where `go test` puts it: testdata/fuzz in the package, and Go's cache.
 #
@@ -26,7 +26,7 @@ fuzz() {
 }
 export -f fuzz
 
-grep -rlE '^func Fuzz' --include='*_test.go' . | xargs dirname | sort -u | while read -r folder; do
+grep -rlE '^func Fuzz' --include='*_test.go' "${@:3}" | xargs dirname | sort -u | while read -r folder; do
 	"$go" test -c -fuzz . -o "$programs/${folder//\//.}" "$folder" >&2
 	path=$("$go" list "$folder")
 	sed -nE 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' "$folder"/*_test.go | while read -r target; do

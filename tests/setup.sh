@@ -178,6 +178,8 @@ if [ "$(id -u)" -ne 0 ]; then
 	[ "$1" = test ] && exit 0 # those tests are skipped, and say so
 	exit 1
 fi
+# A job can be stopped at any moment, and an interrupted dpkg needs a manual repair. So the installation leaves the job's process group.
+[ -z "${POLLUX_JOB:-}" ] || exec env -u POLLUX_JOB setsid --fork --wait sh "$0" "$@"
 export DEBIAN_FRONTEND=noninteractive
 # Goals may run side by side, and `apt-get update` waits for no other one.
 exec 9>/run/lock/pollux-setup

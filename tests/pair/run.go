@@ -19,7 +19,7 @@ import (
 
 // stuck is how long a schedule may take in true time. One that takes longer has a goroutine that waits for a mutex for ever:
 // then time does not go on.
-// In CI the schedules get only idle time, of which there may be none for minutes.
+// In CI the schedules run at the lowest priority, and may get little CPU time for minutes.
 const stuck = 20 * time.Minute
 
 // stage is where schedules are run, one after the other.

@@ -3,13 +3,12 @@
 // line of counts. It fails where a test failed, and where a test was skipped for the want of something
 // that a probe finds on this machine.
 //
-//	report [-found PROBE] [-elsewhere FILE] [-no-skips]
+//	report [-found PROBE] [-elsewhere FILE]
 //
 // With -found the tests ran on another machine, one that has what that probe looks for. -elsewhere adds the tests that
 // were skipped for the want of a KVM or a kernel feature to a file, package and name on a line, so that they can run in an emulated host.
-// With -no-skips any skipped test is a failure.
 //
-// If POLLUX_TEST_RESULTS names a file, every verdict is appended to it, for `suites check`.
+// If POLLUX_TEST_RESULTS names a file, every verdict is appended to it, for tests/suites.
 package main
 
 import (
@@ -21,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 )
@@ -53,14 +53,15 @@ type report struct {
 	skips          []skip
 	passed, failed int
 	verdicts       []string // action, package and test
+	forwards       bool     // skipped tests run elsewhere, so none need pass here
 }
 
 func main() {
 	found := flag.String("found", "", "")
 	elsewhere := flag.String("elsewhere", "", "")
-	noSkips := flag.Bool("no-skips", false, "")
 	flag.Parse()
-	r := &report{out: os.Stdout, lines: make(map[key][]string)}
+	signal.Ignore(os.Interrupt) // `go test` gets it too, and what its tests have logged shows where they hang
+	r := &report{out: os.Stdout, lines: make(map[key][]string), forwards: *elsewhere != ""}
 	ps := probes()
 	for i := range ps {
 		if ps[i].name == *found {
@@ -78,7 +79,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "report:", err)
 		os.Exit(1)
 	}
-	if !r.finish(ps) || *noSkips && len(r.skips) > 0 {
+	if !r.finish(ps) {
 		os.Exit(1)
 	}
 }
@@ -118,6 +119,9 @@ func (r *report) read(in io.Reader) error {
 			continue
 		}
 		r.take(e)
+	}
+	for _, lines := range r.lines { // of an interrupted run
+		fmt.Fprint(r.out, strings.Join(lines, ""))
 	}
 	return s.Err()
 }
@@ -232,7 +236,7 @@ func (r *report) finish(ps []probe) bool {
 		}
 	}
 	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, len(r.skips))
-	if r.passed+r.failed == 0 {
+	if r.passed+r.failed == 0 && (!r.forwards || len(r.skips) == 0) {
 		fmt.Fprintln(r.out, "no test ran")
 		return false
 	}

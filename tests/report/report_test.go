@@ -115,3 +115,10 @@ func TestFailures(t *testing.T) {
 		t.Errorf("an empty run passes:\n%s", out)
 	}
 }
+
+func TestInterruptedTestsShowTheirOutput(t *testing.T) {
+	out, good := summarize(t, `{"Action":"output","Package":"p","Test":"TestA","Output":"    a_test.go:7: got 3\n"}`)
+	if good || !strings.Contains(out, "a_test.go:7: got 3") {
+		t.Errorf("good is %v:\n%s", good, out)
+	}
+}

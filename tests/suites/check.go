@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -10,9 +9,25 @@ import (
 
 const module = "github.com/pollux-ha/pollux/"
 
-// check wants a pass or a reason for every declared test, and for every subtest that was skipped somewhere.
-func check(declared map[test]bool, entries []entry, results string, out io.Writer) error {
-	expected, passed := maps.Clone(declared), make(map[test]bool)
+// checkJob requires a pass for each test that the job lists. Release jobs accept no reason for a skip.
+func (l *list) checkJob(j job, results string) error {
+	return l.check(results, func(t test) bool { return j.owns(t) && (j.tier == release || !l.excused(t)) })
+}
+
+// checkUnlisted requires a pass in the core jobs' results for each test that no job lists.
+func (l *list) checkUnlisted(results string) error {
+	return l.check(results, func(t test) bool {
+		return !l.excused(t) && !slices.ContainsFunc(l.jobs, func(j job) bool { return j.owns(t) })
+	})
+}
+
+func (l *list) excused(t test) bool {
+	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.reason != "" && (e.test == t || e.test == t.topLevel()) })
+}
+
+// check looks for required tests without a pass, among those in the source and the subtests in the results that tests/report writes.
+func (l *list) check(results string, required func(test) bool) error {
+	expected, passed := maps.Clone(l.declared), make(map[test]bool)
 	for line := range strings.Lines(results) {
 		fields := strings.Fields(line)
 		if len(fields) != 3 {
@@ -24,23 +39,15 @@ func check(declared map[test]bool, entries []entry, results string, out io.Write
 			passed[t] = true
 		}
 	}
-	var excused, missing []string
+	var missing []string
 	for t := range expected {
-		if passed[t] {
-			continue
-		}
-		i := slices.IndexFunc(entries, func(e entry) bool { return e.reason != "" && (e.test == t || e.test == t.topLevel()) })
-		if i < 0 {
+		if !passed[t] && required(t) {
 			missing = append(missing, t.String())
-		} else {
-			excused = append(excused, fmt.Sprintf("not run: [%s] %s: %s\n", entries[i].suite, t, entries[i].reason))
 		}
 	}
-	slices.Sort(excused)
-	fmt.Fprintf(out, "%s%d passed, %d not run for a listed reason\n", strings.Join(excused, ""), len(passed), len(excused))
 	if len(missing) > 0 {
 		slices.Sort(missing)
-		return fmt.Errorf("these tests have passed in no step. Run them in CI, or list them with a reason in %s:\n%s", listFile, strings.Join(missing, "\n"))
+		return fmt.Errorf("these tests did not pass. In %s, list them in a job that can run them, or with a reason:\n%s", listFile, strings.Join(missing, "\n"))
 	}
 	return nil
 }

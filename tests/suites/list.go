@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -25,31 +28,39 @@ func (t test) topLevel() test {
 	return t
 }
 
-// entry is a test in the list.
+// entry is a test in the list or, without a name, a package pattern.
 type entry struct {
 	test
 	suite  string
-	reason string // why CI need not run it; empty: it must
+	line   int
+	reason string // why it may be skipped; empty: it must pass
 }
 
 var testFunc = regexp.MustCompile(`^(Test|Fuzz)($|[^a-z])`)
 
-// declaredTests finds all tests and fuzz targets in the source, whatever their build constraints.
-func declaredTests(root fs.FS) (map[test]bool, error) {
-	declared := make(map[test]bool)
-	return declared, fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+// walkSources reads the files whose names end with suffix.
+func walkSources(root fs.FS, suffix string, visit func(name string, source []byte) error) error {
+	return fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && name != "." && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".")):
 			return fs.SkipDir
-		case !strings.HasSuffix(name, "_test.go"):
+		case !strings.HasSuffix(name, suffix):
 			return nil
 		}
 		source, err := fs.ReadFile(root, name)
 		if err != nil {
 			return err
 		}
+		return visit(name, source)
+	})
+}
+
+// declaredTests finds all tests and fuzz targets in the source, whatever their build constraints.
+func declaredTests(root fs.FS) (map[test]bool, error) {
+	declared := make(map[test]bool)
+	return declared, walkSources(root, "_test.go", func(name string, source []byte) error {
 		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
 		if err != nil {
 			return err
@@ -63,56 +74,104 @@ func declaredTests(root fs.FS) (map[test]bool, error) {
 	})
 }
 
-// readList parses the list, and refuses tests that don't exist.
-func readList(root fs.FS, declared map[test]bool) ([]entry, error) {
+// list is the parsed listFile.
+type list struct {
+	declared map[test]bool
+	entries  []entry
+	jobs     []job
+}
+
+var setting = regexp.MustCompile(`^([a-z]+) *= *(.+)`)
+
+// readList parses the list, and refuses tests and directories that don't exist.
+func readList(root fs.FS) (*list, error) {
 	text, err := fs.ReadFile(root, listFile)
 	if err != nil {
 		return nil, err
 	}
-	var entries []entry
-	suite := ""
-	for i, line := range strings.Split(string(text), "\n") {
+	l := new(list)
+	if l.declared, err = declaredTests(root); err != nil {
+		return nil, err
+	}
+	var suites []job
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
+		switch m := setting.FindStringSubmatch(line); {
+		case line == "" || line[0] == '#':
+		case line[0] == '[':
+			suites = append(suites, job{name: strings.Trim(line, "[]"), load: fullLoad / 2})
+		case len(suites) == 0:
+			err = errors.New("expected a [suite] first")
+		case m != nil:
+			err = suites[len(suites)-1].set(m[1], m[2])
+		default:
+			err = l.addEntries(suites[len(suites)-1].name, i+1, line)
 		}
-		if line[0] == '[' {
-			suite = strings.Trim(line, "[]")
-			continue
-		}
-		names, reason, _ := strings.Cut(line, ":")
-		fields := strings.Fields(names)
-		if suite == "" || len(fields) < 2 {
-			return nil, fmt.Errorf("%s:%d: expected a package and its tests, below a [suite]", listFile, i+1)
-		}
-		for _, name := range fields[1:] {
-			t := test{fields[0], name}
-			if !declared[t.topLevel()] {
-				return nil, fmt.Errorf("%s:%d: %s has no %s: correct or remove the entry", listFile, i+1, t.pkg, name)
-			}
-			entries = append(entries, entry{t, suite, strings.TrimSpace(reason)})
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: %w", listFile, i+1, err)
 		}
 	}
-	return entries, nil
+	for _, s := range suites {
+		if err := l.addJobs(root, s); err != nil {
+			return nil, fmt.Errorf("%s: [%s]: %w", listFile, s.name, err)
+		}
+	}
+	return l, nil
 }
 
-// selectSuites returns a pattern for the tests of these suites, and their packages.
-func selectSuites(entries []entry, suites []string) (pattern string, packages []string, err error) {
+func (l *list) addEntries(suite string, number int, line string) error {
+	names, reason, _ := strings.Cut(line, ":")
+	add := func(t test) { l.entries = append(l.entries, entry{t, suite, number, strings.TrimSpace(reason)}) }
+	pkg := ""
+	for _, word := range strings.Fields(names) {
+		switch t := (test{pkg, word}); {
+		case strings.HasPrefix(word, "./"):
+			add(test{pkg: word[2:]})
+		case pkg == "" && word != names:
+			pkg = word
+		case word == "*":
+			before := len(l.entries)
+			for _, d := range slices.SortedFunc(maps.Keys(l.declared), func(a, b test) int { return strings.Compare(a.name, b.name) }) {
+				if d.pkg == pkg && !slices.ContainsFunc(l.entries, func(e entry) bool { return e.test == d }) {
+					add(d)
+				}
+			}
+			if len(l.entries) == before {
+				return fmt.Errorf("%s has no further tests: correct or remove the entry", pkg)
+			}
+		case pkg == "":
+			return errors.New("expected a package and its tests, or patterns that begin with ./")
+		case !l.declared[t.topLevel()]:
+			return fmt.Errorf("%s has no %s: correct or remove the entry", pkg, word)
+		default:
+			add(t)
+		}
+	}
+	return nil
+}
+
+// lookup returns the entries of a job or a suite.
+func (l *list) lookup(name string) []entry {
+	if i := slices.IndexFunc(l.jobs, func(j job) bool { return j.name == name }); i >= 0 {
+		return l.jobs[i].entries
+	}
+	return slices.DeleteFunc(slices.Clone(l.entries), func(e entry) bool { return e.suite != name })
+}
+
+// selectSuites returns a pattern for the tests of these suites or jobs, and their packages.
+func (l *list) selectSuites(suites []string) (pattern string, packages []string, err error) {
 	var names []string
 	for _, suite := range suites {
-		before := len(names)
+		entries := l.lookup(suite)
+		if len(entries) == 0 {
+			return "", nil, fmt.Errorf("%s has no tests in [%s]", listFile, suite)
+		}
 		for _, e := range entries {
-			if e.suite != suite {
-				continue
-			}
-			names = append(names, e.topLevel().name)
+			names = append(names, cmp.Or(e.topLevel().name, ".*"))
 			if !slices.Contains(packages, "./"+e.pkg) {
 				packages = append(packages, "./"+e.pkg)
 			}
 		}
-		if len(names) == before {
-			return "", nil, fmt.Errorf("%s has no tests in [%s]", listFile, suite)
-		}
 	}
-	return "^(" + strings.Join(names, "|") + ")$", packages, nil
+	return "^(" + strings.Join(slices.Compact(names), "|") + ")$", packages, nil
 }
