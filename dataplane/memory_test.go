@@ -53,7 +53,7 @@ func (m *member) awaitLogged(t *testing.T, words ...string) {
 	t.Helper()
 	for end := time.Now().Add(bound); !m.logged(t, words...); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("the event log never says %q", words)
+			t.Fatalf("timed out: the event log never says %q", words)
 		}
 	}
 }

@@ -405,7 +405,7 @@ func (m *member) exited(t *testing.T, want int) {
 	select {
 	case <-m.gone:
 	case <-time.After(bound):
-		t.Fatalf("%v does not exit", m.p.cfg.Party)
+		t.Fatalf("timed out: %v does not exit", m.p.cfg.Party)
 	}
 	if m.code != want {
 		t.Errorf("%v exits with %d, want %d", m.p.cfg.Party, m.code, want)

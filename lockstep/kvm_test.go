@@ -173,7 +173,7 @@ func eventually(t testing.TB, what string, fn func() bool) {
 	deadline := time.Now().Add(5 * time.Minute)
 	for !fn() {
 		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 		time.Sleep(time.Millisecond)
 	}

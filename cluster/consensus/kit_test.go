@@ -307,7 +307,7 @@ func (m *machine) sees(what string, ok func(pact.Assignment) bool) {
 		select {
 		case <-m.signal:
 		case <-deadline:
-			m.t.Fatalf("%s does not see %s; it sees %+v", m.name, what, a)
+			m.t.Fatalf("timed out: %s does not see %s; it sees %+v", m.name, what, a)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("waited too long for: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func (s *site) start(t *testing.T, wanted func(*console.ClusterStatus) bool, arg
 		select {
 		case <-d.over:
 		case <-time.After(patience):
-			t.Errorf("the daemon does not end: %s", d.words())
+			t.Errorf("timed out: the daemon does not end: %s", d.words())
 			_ = d.cmd.Process.Kill()
 			<-d.over
 		}
@@ -144,7 +144,7 @@ func (s *site) await(t *testing.T, d *daemon, wanted func(*console.ClusterStatus
 		case <-d.over:
 			t.Fatalf("the daemon has ended: %s", d.words())
 		case <-ctx.Done():
-			t.Fatalf("the daemon is not as wanted: %+v; it says %s", last, d.words())
+			t.Fatalf("timed out: the daemon is not as wanted: %+v; it says %s", last, d.words())
 		}
 	}
 }

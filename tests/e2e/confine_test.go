@@ -86,7 +86,7 @@ func checkScribesReplaced(ctx context.Context, t *testing.T, stage *demo.Stage) 
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				t.Fatalf("host %s: the guest's events have nobody who writes them", host)
+				t.Fatalf("timed out: host %s: the guest's events have nobody who writes them", host)
 			}
 		}
 	}

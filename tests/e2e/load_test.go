@@ -42,7 +42,7 @@ func TestLoadIsTrue(t *testing.T) {
 		for begun := time.Now(); len(seen) < 3; time.Sleep(100 * time.Millisecond) { // a poll
 			l, err := stage.Node("w").Client().Load(ctx, "", 60)
 			if must(err); time.Since(begun) > patience {
-				t.Fatalf("no readings: %+v", l)
+				t.Fatalf("timed out: no readings: %+v", l)
 			}
 			if len(l.Guests) == 1 && len(l.Guests[0].Hosts) >= hosts {
 				if g = l.Guests[0]; !slices.Contains(seen, fmt.Sprint(g.KnownSeconds)) {
@@ -60,7 +60,7 @@ func TestLoadIsTrue(t *testing.T) {
 		for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) { // a poll
 			l, err := stage.Node("w").Client().Load(ctx, replica.Name, 60)
 			if must(err); time.Since(begun) > patience {
-				t.Fatalf("no readings of %s: %+v", replica.Name, l)
+				t.Fatalf("timed out: no readings of %s: %+v", replica.Name, l)
 			}
 			known := l.Hosts[0].KnownSeconds
 			if first = cmp.Or(first, known); known != first && len(l.Guests) == 1 {

@@ -112,7 +112,7 @@ func run(t *testing.T, stdin string, argv ...string) ending {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		t.Fatalf("%s hangs; so far it has said %q", strings.Join(argv, " "), e.errors)
+		t.Fatalf("%s timed out; so far it has said %q", strings.Join(argv, " "), e.errors)
 	case err != nil && !errors.As(err, &exit):
 		t.Fatal(err)
 	case crashed(e.errors):

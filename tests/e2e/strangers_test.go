@@ -129,7 +129,7 @@ func (s *siege) calm(t *testing.T) *console.Guest {
 		case err := <-s.failed:
 			t.Fatalf("the guest's client: %v", err)
 		case <-deadline.C:
-			t.Fatal("the guest does not answer its client")
+			t.Fatal("timed out: the guest does not answer its client")
 		case <-tick.C:
 		}
 	}

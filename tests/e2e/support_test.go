@@ -137,7 +137,7 @@ roles = { it = "operator" }
 			return
 		}
 		if time.Now().After(end) {
-			p.t.Fatalf("%s has not come back: %v", host, err)
+			p.t.Fatalf("timed out: %s has not come back: %v", host, err)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (s trusting) until(what string, is func() bool) {
 	s.t.Helper()
 	for limit := time.Now().Add(6 * patience); !is(); time.Sleep(leavingRoom(50 * time.Millisecond)) {
 		if time.Now().After(limit) {
-			s.t.Fatalf("it has not come about that %s", what)
+			s.t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

@@ -134,9 +134,17 @@ func (c *Cluster) boot(ctx context.Context, h *Host) error {
 	return errors.Join(c.configure(ctx, h), c.startDaemon(ctx, h))
 }
 
+// waitLimit ends a wait whose caller has set no deadline.
+const waitLimit = 30 * time.Minute
+
 // until asks again and again until done; the last error is told where ctx ends first. It asks less often as time goes by, since the answers take
 // the time of hosts that have too little.
 func until(ctx context.Context, what string, every time.Duration, ask func() (bool, error)) error {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, Processor("").Long(waitLimit))
+		defer cancel()
+	}
 	began := time.Now()
 	for {
 		done, err := ask()

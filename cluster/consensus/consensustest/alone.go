@@ -64,7 +64,7 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 			return node, id
 		}
 		if time.Since(begun) > patience {
-			t.Fatalf("%s does not lead its cluster within %v: %+v", name, patience, node.Status())
+			t.Fatalf("timed out: %s does not lead its cluster within %v: %+v", name, patience, node.Status())
 		}
 	}
 }

@@ -40,7 +40,7 @@ func wait(t *testing.T, events <-chan Member, name string, s State) Member {
 				return m
 			}
 		case <-deadline:
-			t.Fatalf("%s is not seen %s", name, s)
+			t.Fatalf("timed out: %s is not seen %s", name, s)
 		}
 	}
 }

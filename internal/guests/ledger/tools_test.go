@@ -138,7 +138,7 @@ func (w *watcher) wait(t *testing.T, word string) {
 		select {
 		case <-more:
 		case <-deadline:
-			t.Fatalf("no %q in: %s", word, w)
+			t.Fatalf("timed out: no %q in: %s", word, w)
 		}
 	}
 }

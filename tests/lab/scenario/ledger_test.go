@@ -170,7 +170,7 @@ func (l *load) end() {
 	select {
 	case <-l.over:
 	case <-time.After(patience):
-		l.s.Fatal("pgbench does not end")
+		l.s.Fatal("timed out: pgbench does not end")
 	}
 	said := l.said.String()
 	if l.err != nil || strings.Contains(said, "aborted") {

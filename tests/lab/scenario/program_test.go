@@ -108,7 +108,7 @@ func (p *program) end() int {
 		case <-p.over:
 			over = true
 		case <-limit:
-			p.s.Fatalf("%s does not end, after %d steps\n%s", p.name, n, p.said())
+			p.s.Fatalf("timed out: %s does not end, after %d steps\n%s", p.name, n, p.said())
 		}
 	}
 	if p.err != nil {

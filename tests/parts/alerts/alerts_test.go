@@ -54,7 +54,7 @@ func eventually(t *testing.T, path, text string) string {
 			return string(b)
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%q does not come; %s has:\n%s", text, path, b)
+			t.Fatalf("timed out: %q does not come; %s has:\n%s", text, path, b)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func try(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for limit := time.Now().Add(hangLimit); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(limit) {
-			t.Fatalf("%s: never", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }
