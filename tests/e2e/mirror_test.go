@@ -95,7 +95,7 @@ func (m *mirrored) guestMemory(host string) (bytes int64) {
 	files, _ := filepath.Glob(m.process(host) + "/fd/*")
 	for _, f := range files {
 		var st unix.Stat_t
-		if name, _ := os.Readlink(f); strings.HasPrefix(name, "/memfd:") && unix.Stat(f, &st) == nil {
+		if name, _ := os.Readlink(f); strings.HasPrefix(name, "/memfd:pollux-") && unix.Stat(f, &st) == nil {
 			bytes += st.Blocks * 512
 		}
 	}
