@@ -209,6 +209,7 @@ func TestRestartsFollowTheStartOrder(t *testing.T) {
 	w.finds("db", "boots", detailHas("restarting on b"))
 	b.stop()
 	b.start()
+	w.knows("b", "is back", func(m console.Member) bool { return m.State == "alive" }) // start requests go only to live hosts
 	w.finds("app", "waits under the next daemon", func(g *console.Guest) bool { return waits(g) && detailHas("boots on b")(g) })
 
 	if g, err := w.client.Stop(ctx, "unwanted", console.StopRequest{}); err != nil || g.CurrentDisk != "b" {
