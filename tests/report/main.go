@@ -53,7 +53,7 @@ type report struct {
 	skips          []skip
 	passed, failed int
 	verdicts       []string // action, package and test
-	forwards       bool     // skipped tests run elsewhere, so none need pass here
+	forwards       bool     // skipped tests are handed on, so a run may consist of skips
 }
 
 func main() {

@@ -69,6 +69,9 @@ func (r *runner) attempt(ctx context.Context, t *task) (verdict, string) {
 	if err := r.list.checkJob(t.job, t.results); err != nil {
 		return failed, fmt.Sprintln(output, err)
 	}
+	if t.results != "" && !strings.Contains("\n"+t.results, "\npass ") {
+		return deferred, output + "this machine skips all tests of the job\n"
+	}
 	return passed, output
 }
 

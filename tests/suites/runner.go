@@ -124,7 +124,7 @@ func (r *runner) execute(ctx context.Context, pending []*task) (err error) {
 			}
 			pending, running = slices.Delete(pending, i, i+1), append(running, t)
 			t.start, t.modified = time.Since(began), r.modified(t)
-			fmt.Fprintf(r.out, "== minute %.0f: POLLUX_JOB=%s %s\n", t.start.Minutes(), t.name, strings.ReplaceAll(t.command, "$SEED", fmt.Sprint(r.seed)))
+			fmt.Fprintf(r.out, "== minute %.0f, load %d: POLLUX_JOB=%s %s\n", t.start.Minutes(), t.load, t.name, strings.ReplaceAll(t.command, "$SEED", fmt.Sprint(r.seed)))
 			go func() {
 				limited, cancel := context.WithTimeoutCause(parent, r.limit(t), errLimit)
 				defer cancel()

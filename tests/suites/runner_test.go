@@ -131,19 +131,20 @@ func TestTimeoutIsRetriedOnceAndAlone(t *testing.T) {
 	const timeOut = "echo 'panic: test timed out'; exit 1"
 	r := newRepository(t,
 		serialJob("flaky", core, ".", "if mkdir $STATE/tried; then "+timeOut+"; fi; test -e $STATE/finished")+"load = 50",
-		serialJob("beside", core, ".", "until test -e $STATE/tried; do sleep 0.01; done; sleep 0.3; touch $STATE/finished")+"load = 50",
+		serialJob("beside", core, ".", "until test -e $STATE/tried; do sleep 0.01; done; touch $STATE/finished")+"load = 50",
 		serialJob("stuck", queue, "a", timeOut), serialJob("racy", queue, "a", "echo WARNING: DATA RACE; "+timeOut))
-	r.expect("ci -minutes 0", true, "flaky beside flaky", "retried after a timeout: flaky")
+	r.expect("ci -minutes 0", true, "flaky beside flaky", "load 100: POLLUX_JOB=flaky", "retried after a timeout: flaky")
 	r.expect("ci", false, "flaky beside stuck stuck", "stuck: TIMED OUT")
 	r.expect("check", false, "stuck stuck racy", "racy: FAILED")
 }
 
 func TestListedTestsMustPassInTheirJob(t *testing.T) {
 	const skip = "echo skip a TestA >$POLLUX_TEST_RESULTS"
-	r := newRepository(t, serialJob("excused", queue, "a", skip)+"a TestA: needs hardware", serialJob("strict", release, "a", skip)+"a TestA",
+	r := newRepository(t, serialJob("excused", queue, "a", skip+"; echo pass a TestB >>$POLLUX_TEST_RESULTS")+"a TestA: needs hardware",
+		serialJob("idle", queue, "a", skip)+"a TestA", serialJob("strict", release, "a", skip)+"a TestA",
 		serialJob("forgets", queue, "a", skip)+"a TestB")
 	r.commit(`echo 'package a; func TestA(); func TestB(); func TestC()' >a/a_test.go`)
-	r.expect("release", false, "excused strict forgets", "excused: passed", "strict: FAILED", "forgets: FAILED")
+	r.expect("release", false, "excused idle strict forgets", "excused: passed", "deferred: idle", "strict: FAILED", "forgets: FAILED")
 	r.expect("ci -minutes 0", false, "", "reason:\na TestC\n")
 }
 
