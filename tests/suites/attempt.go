@@ -36,7 +36,7 @@ func (r *runner) attempt(ctx context.Context, t *task) (verdict, string) {
 	defer log.Close()
 
 	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", t.command)
-	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "POLLUX_JOB="+t.name, fmt.Sprint("SEED=", r.seed),
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "MAKELEVEL=", "POLLUX_JOB="+t.name, fmt.Sprint("SEED=", r.seed),
 		"POLLUX_TEST_RESULTS="+filepath.Join(dir, "results"), "POLLUX_ELSEWHERE="+filepath.Join(dir, "elsewhere"))
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
