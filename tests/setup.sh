@@ -172,6 +172,9 @@ model)
 	;;
 esac
 
+# Another job may have unpacked these programs, and still be installing what they need.
+lock=/run/lock/pollux-setup
+[ ! -r $lock ] || flock $lock true
 [ -n "$missing" ] || exit 0
 if [ "$(id -u)" -ne 0 ]; then
 	echo "missing:$missing; as root run: apt-get install -y --no-install-recommends$missing" >&2
@@ -182,7 +185,7 @@ fi
 [ -z "${POLLUX_JOB:-}" ] || exec env -u POLLUX_JOB setsid --fork --wait sh "$0" "$@"
 export DEBIAN_FRONTEND=noninteractive
 # Goals may run side by side, and `apt-get update` waits for no other one.
-exec 9>/run/lock/pollux-setup
+exec 9>$lock
 flock 9
 if [ "$1" = parts ] && [ ! -e /usr/sbin/policy-rc.d ]; then
 	# The tests start these servers themselves; none is to run beside them.
