@@ -101,3 +101,12 @@ func BenchmarkSchedule(b *testing.B) {
 		}
 	}
 }
+
+// In these schedules a mode change commits just before the end, and the hosts need time to log its term.
+func TestLateModeChangeSettles(t *testing.T) {
+	for _, seed := range []uint64{184380590, 184430180} {
+		if err := NewWorld(NewPlan(seed), nil, false).Run(); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}

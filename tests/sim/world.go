@@ -193,18 +193,20 @@ func (w *World) Run() error {
 func (w *World) settle() {
 	healed, steps := w.now, w.steps
 	var since time.Duration
+	var steadyTerms pact.Term
 	for w.failed == nil {
 		w.until(w.now + 50*time.Millisecond)
-		stuck := false
+		stuck, terms := false, pact.Term(0)
 		for _, g := range w.guests {
 			stuck = stuck || g.checks.stuck() != ""
+			terms += g.truth().Term
 		}
 		switch {
 		case stuck:
 			since = 0
 			w.operators()
-		case since == 0:
-			since = w.now
+		case since == 0 || terms != steadyTerms: // a late mode change can begin and end between two samples
+			since, steadyTerms = w.now, terms
 		case w.now-since >= steadyTime:
 			w.Stats.Settled, w.Stats.SettledSteps = since-healed, w.steps-steps
 			for _, g := range w.guests {
