@@ -46,9 +46,8 @@ func TestBIOSOnTheScreen(t *testing.T) {
 	if err := errors.Join(noBIOS, noViewer, noGRUB); err != nil {
 		t.Skipf("needs lab: %v (Debian packages seabios, gvncviewer, grub-pc-bin)", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
-	defer cancel()
-	s := &trial{T: t, began: time.Now()}
+	ctx := stepTimeout(t)
+	s := newTrial(ctx, t, nil)
 	kernel, err := parts.Fetch(ctx, parts.Ordinary)
 	s.must("there is a kernel", err)
 	pollux, err := Program(ctx)

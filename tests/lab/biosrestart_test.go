@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -30,8 +29,7 @@ func TestBIOSGuestRestarts(t *testing.T) {
 	if _, err := firmware.ReadBIOS("", ""); err != nil {
 		t.Skipf("needs lab: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	disk, image := filepath.Join(t.TempDir(), "disk"), make([]byte, 8<<20)
 	copy(image, countBoots)
 	image[510], image[511] = 0x55, 0xaa

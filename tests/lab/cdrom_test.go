@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,8 +20,7 @@ done
 // A medium is in the guest's drive on whichever host it runs, and changes while it runs.
 func TestMediumOutlivesAHost(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	data := scripted(ctx, t, driveReader, nil)
 	for name, blocks := range map[string]int{"first": 30, "other": 40} {
 		b := make([]byte, blocks*2048)

@@ -33,6 +33,21 @@ var timeouts = map[string]time.Duration{
 	"propose": 10 * time.Second, "stop": 2 * time.Minute,
 }
 
+// countedTimeouts allow for an idle member, whose clock keeps real time, waiting for a busy one, whose clock runs several times slower.
+var countedTimeouts = map[string]time.Duration{
+	"silence": 20 * time.Second, "stream_heartbeat": 100 * time.Millisecond,
+	"raft_heartbeat": 15 * time.Second, "raft_election": 15 * time.Second, "raft_lease": 15 * time.Second,
+	"propose": time.Minute, "stop": 10 * time.Minute,
+}
+
+// timeout returns a value of the daemons' [timeouts].
+func (l *Lab) timeout(key string) time.Duration {
+	if l.counted() {
+		return countedTimeouts[key]
+	}
+	return l.Long(timeouts[key])
+}
+
 // Cluster is Pollux on the lab's hosts, and a witness that is not emulated.
 type Cluster struct {
 	Witness *Machine
@@ -162,8 +177,8 @@ func until(ctx context.Context, what string, every time.Duration, ask func() (bo
 func (l *Lab) settings(name string, number byte, state string) map[string]any {
 	address := Control.Address(number).String()
 	patient := make(map[string]string)
-	for name, d := range timeouts {
-		patient[name] = l.Long(d).String()
+	for key := range timeouts {
+		patient[key] = l.timeout(key).String()
 	}
 	return map[string]any{
 		"name": name, "state_dir": state, "cluster_address": address + ":7700", "gossip_address": address + ":7701",
@@ -217,9 +232,6 @@ func (c *Cluster) startDaemon(_ context.Context, h *Host) error {
 func (c *Cluster) startWitness(ctx context.Context, token string) error {
 	w := c.Witness
 	s := c.lab.settings(w.Name, w.Number, filepath.Join(w.Dir, "state"))
-	if t, ok := c.lab.options.Settings["timeouts"]; ok { // a leader needs the patience that its followers have
-		s["timeouts"] = t
-	}
 	s["run_dir"] = filepath.Join(w.Dir, "run")
 	if c.lab.options.Pages {
 		s["api_address"] = c.Pages()

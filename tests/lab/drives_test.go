@@ -129,8 +129,7 @@ done
 // its host dies. All that it has called durable on its console, which is held like any output, is on the disk of the other host.
 func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(25*time.Minute))
-	defer cancel()
+	ctx := stepTimeout(t)
 	records, err := parts.Program(ctx, "./tests/lab/records")
 	if err != nil {
 		t.Fatal(err)

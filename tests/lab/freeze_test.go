@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -22,8 +21,7 @@ n=0; while true; do n=$((n+1)); echo $n >/mnt/n && sync && echo "saved $n"; usle
 // A copy of a guest's disks begins with a freeze. Whoever makes it may die before the thaw, alone or with the host: the guest goes on.
 func TestFreezeOutlivesNobody(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	agent, err := parts.Package(ctx, "qemu-guest-agent")
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -32,8 +31,7 @@ var wrote = regexp.MustCompile(`file (\d+), failed (\d+), lost (\d+), /mnt ext4 
 // Two equal hosts run out of room at the same time, and have some again a while later. The guest waits and goes on.
 func TestHostsRunOutOfRoom(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	s := try(ctx, t, Options{DiskMiB: 1024, Data: scripted(ctx, t, writer, map[string]string{"/sbin/mkfs.ext4": "/usr/sbin/mkfs.ext4"}, "ext4", "crc32c_generic")})
 	s.start(ctx, ofStock("--memory", "192M", "--cpus", "1", "--disk", "size=600M", "--net", "bridge=lan")...)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))

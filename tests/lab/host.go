@@ -143,7 +143,7 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		Disks:    []emulator.Disk{{File: h.disk(), Format: h.make.DiskFormat(), Serial: "data"}},
 		Switches: h.lab.switches, Batch: true,
 	}
-	if h.lab.options.Counted {
+	if h.lab.counted() {
 		spec.Counted, spec.Shift = true, 2
 	}
 	setup := control.Setup{Name: h.Name, Port: h.make.Port(), Disks: []control.Disk{{Serial: "data", Mount: "/data"}}}

@@ -36,8 +36,7 @@ func TestStockKernelOnHyperV(t *testing.T) {
 
 func onHyperV(t *testing.T, cpus int) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(15*time.Minute))
-	defer cancel()
+	ctx := stepTimeout(t)
 	probe, err := parts.Program(ctx, "./tests/lab/probe")
 	if err != nil {
 		t.Fatal(err)

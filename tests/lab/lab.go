@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -49,9 +50,9 @@ type Options struct {
 	TPM bool
 	// Bare hosts have no Pollux, and Debian's dpkg to install it with. What is written to their root outlives power cuts.
 	Bare bool
-	// Counted hosts have a clock that counts instructions while they work, at about the rate of an emulator with a core of its own. With less than
-	// that they get slower, and their clocks fall behind. Other hosts do nothing but timer interrupts then.
-	Counted bool
+	// RealTime keeps the clocks of QEMU hosts in step with this machine's, for tests that measure time. Each host then needs a core. Otherwise
+	// the clocks count instructions: on a busy machine the hosts slow down and their clocks fall behind, but nothing times out.
+	RealTime bool
 	// Settings are further keys of the hosts' pollux.toml.
 	Settings map[string]any
 	// Pages has every member serve the console, at Cluster.Pages and Host.Pages.
@@ -313,4 +314,9 @@ func (l *Lab) Long(d time.Duration) time.Duration {
 		longest = max(longest, h.options.Processor.Long(d))
 	}
 	return longest
+}
+
+// counted reports whether QEMU counts instructions for the hosts' clocks. Bochs has its own clock.
+func (l *Lab) counted() bool {
+	return !l.options.RealTime && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
 }

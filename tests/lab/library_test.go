@@ -46,8 +46,7 @@ func uploadedISO(ctx context.Context, t *testing.T) string {
 // its CD and its VLAN when a loses power.
 func TestUploadedISOBoots(t *testing.T) {
 	Need(t)
-	const stepLimit = 10 * time.Minute
-	ctx := stepTimeout(t, stepLimit)
+	ctx := stepTimeout(t)
 	iso := uploadedISO(ctx, t)
 	s := try(ctx, t, Options{Firmware: true, MemoryMiB: 1536, Modules: []string{"8021q"}, Pages: true})
 	a, b := s.l.Host("a"), s.l.Host("b")

@@ -17,7 +17,7 @@ func TestStockKernelOutlivesItsHost(t *testing.T) {
 
 func outlive(t *testing.T, cpus int) {
 	Need(t)
-	ctx := stepTimeout(t, Processor("").Long(6*time.Minute))
+	ctx := stepTimeout(t)
 	// A guest that works all the time, and clients that ask at once, leave a slow host no time to mirror it.
 	slow, pause, rest := !Processor("").quick(), 50*time.Millisecond, "1"
 	if slow {

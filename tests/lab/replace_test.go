@@ -12,7 +12,7 @@ import (
 // one, with the same connection and all that it had made durable. At each moment every member says how the guest is.
 func TestServerIsReplaced(t *testing.T) {
 	Need(t)
-	ctx := stepTimeout(t, Processor("").Long(6*time.Minute))
+	ctx := stepTimeout(t)
 	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Data: stock(ctx, t, "1")})
 	a, b, c := s.l.Host("a"), s.l.Host("b"), s.l.Host("c")
 	s.start(ctx, ofStock("--hosts", "a,b", "--memory", "128M", "--cpus", "1", "--disk", "size=64M", "--net", "bridge=lan")...)

@@ -99,8 +99,7 @@ func (o onlooker) presses(strokes string) {
 // keyboard. The guest's host loses its power while he types a name.
 func TestInstallerOnTheScreen(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	medium := installerMedium(ctx, t, "gtk", installerMenu, installerTells)
 	s := try(ctx, t, Options{Firmware: true, MemoryMiB: 2048, Data: map[string]string{"medium.iso": medium}, Pages: true})
 	a, b := s.l.Host("a"), s.l.Host("b")

@@ -42,8 +42,7 @@ echo "left $(find 'dataplane[ ]--config' | wc -l)"
 // itself. Then it is stopped while it boots.
 func TestSiteShutsDown(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	s := try(ctx, t, Options{Data: scripted(ctx, t, counting, nil, "button", "evdev")})
 	hosts := []*Host{s.l.Host("a"), s.l.Host("b")}
 	s.start(ctx, ofStock("--memory", "128M", "--cpus", "1", "--disk", "size=1M", "--stop-timeout", "5m")...)
@@ -118,14 +117,9 @@ func TestSiteShutsDown(t *testing.T) {
 	}
 }
 
-// A host shuts down on which a guest of the other one has its replica. It says goodbye while its network is there, so that the guest's clients
-// don't wait until silence counts.
-func TestHostSaysGoodbye(t *testing.T) {
-	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-	defer cancel()
-	s := serve(ctx, t, Options{}, "--hosts", "a,b")
-	s.protected(ctx)
+// shutDownReplica shuts the replica's host down. It announces that while its network is up, so that the guest's clients don't wait for the
+// silence timeout.
+func (s *served) shutDownReplica(ctx context.Context) {
 	g, err := s.c.Status(ctx, "g")
 	s.must("it is known where it runs", err)
 	other := s.l.Host(g.Replica)
@@ -136,13 +130,12 @@ func TestHostSaysGoodbye(t *testing.T) {
 	s.answers(ctx)
 	silence := s.recorder.LongestSilence(began, s.recorder.Now()).Duration()
 	s.Logf("the clients had no answer for %.2f s", silence.Seconds())
-	if silence >= timeouts["silence"] {
-		t.Errorf("the clients had no answer for %v: the guest has waited for the replica's silence", silence)
+	if silence >= s.l.timeout("silence") {
+		s.Errorf("the clients had no answer for %v: the guest has waited for the replica's silence", silence)
 	}
 	if _, err := s.c.Wait(ctx, "g", "goes on alone", func(now *console.Guest) bool { return now.Primary == g.Primary && now.Replica == "" }); err != nil {
-		t.Error(err)
+		s.Error(err)
 	}
-	s.judge(ctx)
 }
 
 // lastNumber is the highest that the guest has told.

@@ -32,8 +32,7 @@ func fails(s *trial, hosts ...*Host) (told int64) {
 // durable, and at each moment every member says how it is.
 func TestSiteLosesItsPower(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(10*time.Minute))
-	defer cancel()
+	ctx := stepTimeout(t)
 	s := try(ctx, t, Options{Data: stock(ctx, t, "10")})
 	a, b := s.l.Host("a"), s.l.Host("b")
 	s.start(ctx, ofStock("--memory", "128M", "--cpus", "1", "--disk", "size=64M", "--net", "bridge=lan")...)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 )
 
 // served is a small guest of ours on a pair, with clients that record every request and its reply.
@@ -42,12 +41,15 @@ func (s *served) outlives(ctx context.Context, host, other *Host) {
 	s.Logf("the clients had no answer for %.1f s", s.recorder.LongestSilence(began, s.recorder.Now()).Duration().Seconds())
 }
 
-// A guest outlives its host: no acknowledged write is lost, and no connection. HOST says whose processors these are.
+// A guest survives a shutdown of its replica's host and a power cut of its own: no acknowledged write is lost, and no connection.
+// HOST says whose processors these are.
 func TestTakeover(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(4*time.Minute))
-	defer cancel()
+	ctx := stepTimeout(t)
 	s := serve(ctx, t, Options{}, "--hosts", "a,b")
+	s.protected(ctx)
+	s.shutDownReplica(ctx)
+	s.must("b is on again", s.l.Host("b").PowerOn(ctx))
 	s.protected(ctx)
 	s.outlives(ctx, s.l.Host("a"), s.l.Host("b"))
 	s.tells(ctx, s.l.Host("b"), "host a, where guest g ran, was lost, and the guest failed over to host b")

@@ -27,9 +27,12 @@ type trial struct {
 
 type progressKey struct{}
 
-// stepTimeout returns a context that ends when a trial has completed no new step for that long. A limit for a whole test would depend on the
+const stepLimit = 15 * time.Minute
+
+// stepTimeout returns a context that ends when a trial has completed no new step for stepLimit. A limit for a whole test would depend on the
 // speed of the machine: emulated hosts take four times as long on some.
-func stepTimeout(t *testing.T, limit time.Duration) context.Context {
+func stepTimeout(t *testing.T) context.Context {
+	limit := Processor("").Long(stepLimit)
 	ctx, cancel := context.WithCancel(t.Context())
 	timer, last := time.AfterFunc(limit, cancel), ""
 	t.Cleanup(func() { timer.Stop() })
@@ -41,11 +44,15 @@ func stepTimeout(t *testing.T, limit time.Duration) context.Context {
 	})
 }
 
+func newTrial(ctx context.Context, t *testing.T, l *Lab) *trial {
+	progress, _ := ctx.Value(progressKey{}).(func(string))
+	return &trial{T: t, l: l, began: time.Now(), progress: progress}
+}
+
 // try switches on the machines and makes a cluster of them.
 func try(ctx context.Context, t *testing.T, options Options) *trial {
 	t.Helper()
-	s := &trial{T: t, l: New(t, options), began: time.Now()}
-	s.progress, _ = ctx.Value(progressKey{}).(func(string))
+	s := newTrial(ctx, t, New(t, options))
 	c, err := s.l.Cluster(ctx)
 	s.must("the cluster is up", err)
 	s.c = c

@@ -153,8 +153,7 @@ func TestSecureBootAndTPMAlone(t *testing.T) {
 // The same guest on a pair. PCRs and secret outlive all that may happen to it, and the secret is there after each kind of boot.
 func TestSecureBootAndTPM(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Minute)
-	defer cancel()
+	ctx := stepTimeout(t)
 	s := &trustTrial{trial: try(ctx, t, Options{Firmware: true, TPM: true, MemoryMiB: 1536, Data: signedDisks(ctx, t)})}
 	a, b := s.l.Host("a"), s.l.Host("b")
 	on := func(h *Host, script string) string {

@@ -62,9 +62,8 @@ func TestStockDriversOnTheScreen(t *testing.T) {
 	if _, err := parts.Tool("gvnccapture"); err != nil {
 		t.Skipf("needs lab: %v (Debian package gvncviewer)", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
-	defer cancel()
-	s := &trial{T: t, began: time.Now()}
+	ctx := stepTimeout(t)
+	s := newTrial(ctx, t, nil)
 	kernel, err := parts.Fetch(ctx, parts.Ordinary)
 	s.must("there is a kernel", err)
 	pollux, err := Program(ctx)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/pollux-ha/pollux/tests/lab"
 	"github.com/pollux-ha/pollux/tests/lab/images"
@@ -39,11 +38,7 @@ func TestBIOSServerMovesIn(t *testing.T) {
 	if err := errors.Join(noBIOS, noGRUB); err != nil {
 		t.Skipf("needs lab: %v (Debian packages seabios, grub-pc-bin)", err)
 	}
-	s := &stage{T: t, options: options{image: postgres}, began: time.Now(), last: time.Now()}
-	t.Cleanup(func() {
-		s.explain()
-		s.close()
-	})
+	s := emptyStage(t)
 	ctx, dir := t.Context(), t.TempDir()
 	image, err := images.Postgres(ctx, parts.Shared(""), t.Logf)
 	s.must("the image is there", err)

@@ -7,10 +7,9 @@ import (
 	"testing"
 )
 
-// A Debian server boots to a login, protected, reboots protected, and shuts down on its power button.
+// A Debian server boots to a login, becomes protected, and shuts down on its power button. With two vCPUs it also reboots while protected.
 func TestBoots(t *testing.T) {
 	for _, o := range []options{{cpus: 1}, {cpus: 2}, {cpus: 4, memory: 4096}, {cpus: 1, uefi: true}} {
-		o.protectedBoot = true
 		name := fmt.Sprintf("%d-cpu", o.cpus)
 		if o.uefi {
 			name += "-uefi"
@@ -20,6 +19,7 @@ func TestBoots(t *testing.T) {
 }
 
 func boots(s *stage, o options) {
+	s.spent = true
 	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
 	defer cancel()
 	out, err := s.ssh(ctx, "nproc; cat /proc/sys/kernel/random/boot_id; systemctl is-system-running --wait; systemd-analyze | head -n 1")
@@ -29,6 +29,13 @@ func boots(s *stage, o options) {
 	if said[0] != fmt.Sprint(o.cpus) {
 		s.Errorf("the guest has %s CPUs, not %d", said[0], o.cpus)
 	}
+	if o.cpus == 2 {
+		s.rebootProtected(ctx, said[1])
+	}
+	s.stopGuest()
+}
+
+func (s *stage) rebootProtected(ctx context.Context, bootID string) {
 	before, err := s.cluster.Status(ctx, guestName)
 	s.must("it has a status", err)
 
@@ -36,7 +43,7 @@ func boots(s *stage, o options) {
 	s.must("it is told to reboot", err)
 	s.eventually("it has rebooted", func(ctx context.Context) error {
 		id, err := s.ssh(ctx, "cat /proc/sys/kernel/random/boot_id")
-		if err == nil && strings.TrimSpace(id) == said[1] {
+		if err == nil && strings.TrimSpace(id) == bootID {
 			return fmt.Errorf("it is the same boot")
 		}
 		return err
@@ -48,5 +55,4 @@ func boots(s *stage, o options) {
 		s.Errorf("a reboot is the guest's own affair, and yet primary, replica and term went from %s, %s, %d to %s, %s, %d",
 			before.Primary, before.Replica, before.Term, after.Primary, after.Replica, after.Term)
 	}
-	s.stopGuest()
 }

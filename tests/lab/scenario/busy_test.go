@@ -38,6 +38,7 @@ func TestBusyGuestIsMirrored(t *testing.T) {
 	for _, cpus := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) {
 			s := newStage(t, options{cpus: cpus})
+			s.spent = true
 			s.eventually("the guest knows its work", func(ctx context.Context) error {
 				_, err := s.run(ctx, strings.NewReader(busyWork), s.sshCommand("cat >/srv/busy")...)
 				return err

@@ -126,9 +126,9 @@ func (c *clock) timely(samples []sample, moment time.Time) {
 // A program in the guest that looks at the clock all the time sees no step back and no jump beyond the real outage, over
 // a takeover and a switchover.
 func TestGuestTime(t *testing.T) {
-	for _, cpus := range []int{1, 2} {
+	for _, cpus := range []int{2, 1} { // TestSuspend reuses the last stage
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) {
-			s := newStage(t, options{cpus: cpus})
+			s := newStage(t, options{cpus: cpus, realTime: true})
 			c := s.startClock()
 			c.more(40)
 			moment := time.Now()

@@ -12,14 +12,6 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/scenario/dicom"
 )
 
-// study is the nth of this scenario's studies: 500 small slices, with -short 60.
-func study(n int) dicom.Study {
-	if testing.Short() {
-		return dicom.Study{Number: n, Images: 60, Side: 128}
-	}
-	return dicom.Study{Number: n, Images: 500, Side: 128}
-}
-
 // store sends a study to the server, on one association.
 func (s *stage) store(d dicom.Study) *program {
 	s.Helper()
@@ -34,15 +26,13 @@ func (s *stage) store(d dicom.Study) *program {
 		"--scan-directories", s.address, fmt.Sprint(images.DICOMPort), s.inside(name))
 }
 
-// stored waits until a study is stored and returns how long it took since a moment.
-func (s *stage) stored(d dicom.Study, p *program, since time.Time) float64 {
+// stored waits until a study is stored.
+func (s *stage) stored(d dicom.Study, p *program) {
 	s.Helper()
 	if n := p.end(); n != d.Images {
 		s.Fatalf("%d of %d images were accepted\n%s", n, d.Images, p.said())
 	}
-	seconds := time.Since(since).Seconds()
-	s.step("study %d is stored, %.1f images a second", d.Number, float64(d.Images)/seconds)
-	return seconds
+	s.step("study %d is stored", d.Number)
 }
 
 // fetch asks for a study: C-GET on the client's association, or C-MOVE, for which the server opens one to the client.
@@ -69,15 +59,13 @@ func (s *stage) fetch(d dicom.Study, move bool) *program {
 }
 
 // fetched waits until a study has come and looks at every image.
-func (s *stage) fetched(d dicom.Study, p *program, since time.Time) float64 {
+func (s *stage) fetched(d dicom.Study, p *program) {
 	s.Helper()
 	p.end()
-	seconds := time.Since(since).Seconds()
 	if err := d.Check(s.outside(fmt.Sprintf("fetched%d", d.Number))); err != nil {
 		s.Errorf("%v\n%s", err, p.said())
 	}
-	s.step("study %d is fetched, %.1f images a second", d.Number, float64(d.Images)/seconds)
-	return seconds
+	s.step("study %d is fetched", d.Number)
 }
 
 // dicomUp waits until the server answers.
@@ -92,64 +80,27 @@ func (s *stage) dicomUp() {
 }
 
 // A radiology department's image server loses its host while a study is being stored and while it is being fetched: no
-// image is lost, no association breaks. How many images a second go through is measured with a replica and without.
+// image is lost, no association breaks.
 func TestImagesOutliveTheirHost(t *testing.T) {
-	s := newStage(t, options{image: orthanc, qemu: true})
+	s := newStage(t, options{image: orthanc})
+	s.spent = true
 	if a := s.client.Address(lab.LAN).String(); a != images.ClientAddress {
 		t.Fatalf("the client has the address %s, and the server sends to %s", a, images.ClientAddress)
 	}
-	s.dicomUp()
-	rates := make(map[string]float64)
-	rate := func(what string, d dicom.Study, seconds float64) { rates[what] = float64(d.Images) / seconds }
+	small, large := dicom.Study{Number: 1, Images: 60, Side: 128}, dicom.Study{Number: 2, Images: 500, Side: 128}
+	s.stored(small, s.store(small))
+	s.fetched(small, s.fetch(small, false))
 
-	began := time.Now()
-	rate("store, protected", study(1), s.stored(study(1), s.store(study(1)), began))
-	s.mirror()
-	began = time.Now()
-	rate("fetch, protected", study(1), s.fetched(study(1), s.fetch(study(1), false), began))
-
-	s.mirror()
-	began = time.Now()
-	p := s.store(study(2))
-	p.until(study(2).Images / 5)
+	p := s.store(large)
+	p.until(large.Images / 5)
 	dead, _ := s.pullPlug()
-	s.stored(study(2), p, began)
-
-	began = time.Now()
-	rate("store, solo", study(3), s.stored(study(3), s.store(study(3)), began))
-	began = time.Now()
-	rate("fetch, solo", study(3), s.fetched(study(3), s.fetch(study(3), false), began))
+	s.stored(large, p)
 
 	s.must(dead.Name+" is on again", dead.PowerOn(s.Context()))
 	s.protected()
-	began = time.Now()
-	p = s.fetch(study(2), true)
-	p.until(study(2).Images / 5)
+	p = s.fetch(large, true)
+	p.until(large.Images / 5)
 	s.pullPlug()
-	s.fetched(study(2), p, began)
-	began = time.Now()
-	s.fetched(study(1), s.fetch(study(1), false), began)
-
-	if testing.Short() { // too few images for a comparison of rates
-		return
-	}
-
-	// The same guest on the same emulated hardware, on QEMU. Its twin's host is off, as it was for solo.
-	alive, other := s.hosts()
-	s.stopGuest()
-	if other.On() {
-		s.must(other.Name+" is off", other.PowerOff(s.Context()))
-	}
-	s.startOnQEMU(s.Context(), alive)
-	s.dicomUp()
-	began = time.Now()
-	rate("store, QEMU", study(4), s.stored(study(4), s.store(study(4)), began))
-	began = time.Now()
-	rate("fetch, QEMU", study(4), s.fetched(study(4), s.fetch(study(4), false), began))
-
-	for _, what := range []string{"store", "fetch"} {
-		qemu, solo, protected := rates[what+", QEMU"], rates[what+", solo"], rates[what+", protected"]
-		t.Logf("%s: %.1f images a second on QEMU, %.1f solo, %.1f protected: protected is %.2f of solo, solo %.2f of QEMU",
-			what, qemu, solo, protected, protected/solo, solo/qemu)
-	}
+	s.fetched(large, p)
+	s.fetched(small, s.fetch(small, false))
 }

@@ -1,11 +1,11 @@
 // Package scenario shows, in the lab, what Pollux promises for stock guests: a Debian server with PostgreSQL or Orthanc
 // does its work for a client while the hosts under it lose power.
 //
-//	TestBoots                      1, 2 and 4 CPUs and UEFI: login, reboot, power button, all of it protected
+//	TestBoots                      1, 2 and 4 CPUs and UEFI: login, protection, power button; one protected reboot
 //	TestBusyGuestIsMirrored        packages, archives and a compiler; then memory and disk, page by page, on both hosts
 //	TestGuestTime                  the clocks as a program in the guest sees them, over a takeover and a switchover
-//	TestImagesOutliveTheirHost     DICOM studies stored and fetched through a takeover; images a second, also on QEMU (not with -short)
-//	TestPostgresOutlivesItsHosts   pgbench and a ledger through ten takeovers (two with -short); amcheck, fsck, equal disks
+//	TestImagesOutliveTheirHost     DICOM studies stored and fetched through a takeover
+//	TestPostgresOutlivesItsHosts   pgbench and a ledger through two takeovers; amcheck, fsck, equal disks
 //	TestPowerLossOfBothHosts       both plugs at once; what was acknowledged is there after the cold start
 //	TestFilesOutliveTheirHost      a tree written with fsync, after a takeover and after a cold start of the other host alone
 //	TestUpkeep                     a host dies in a drill, a change of hardware, a backup, a restore, a snapshot, a clone, a site's takeover

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/pollux-ha/pollux/tests/lab"
 	"github.com/pollux-ha/pollux/tests/lab/images"
@@ -195,11 +194,7 @@ func (s *stage) openForImport(o lab.Options) (a, b *lab.Host) {
 // says of itself what it said at home, protected, and after its host has lost power.
 func TestMovesIn(t *testing.T) {
 	lab.Need(t)
-	s := &stage{T: t, began: time.Now(), last: time.Now()}
-	t.Cleanup(func() {
-		s.explain()
-		s.close()
-	})
+	s := emptyStage(t)
 	ctx := t.Context()
 	image, err := images.Server(ctx, parts.Shared(""), t.Logf)
 	s.must("the machine's disk is there", err)

@@ -14,22 +14,14 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
-// takeovers is how often the plug is pulled; with -short less often.
-func takeovers() int {
-	if testing.Short() {
-		return 2
-	}
-	return 10
-}
-
-// PostgreSQL serves its clients through one power cut after another: no connection breaks, and what was acknowledged is
+// PostgreSQL serves its clients through a power cut of each host: no connection breaks, and what was acknowledged is
 // there; database and both disks are sound.
 func TestPostgresOutlivesItsHosts(t *testing.T) {
 	s := newStage(t, options{})
 	s.databaseUp()
 	l := s.startLoad()
 	l.more(50)
-	for round := range takeovers() {
+	for round := range 2 {
 		s.Logf("takeover %d", round+1)
 		dead, _ := s.pullPlug()
 		l.more(20)

@@ -56,8 +56,6 @@ mkdir /disk && mount -t ext4 -o noatime /dev/vda /disk && ln -s /disk/* / && sh 
 	s.open(lab.Options{
 		Hosts: []lab.HostOptions{{Name: "a", Data: map[string]string{"pollux/guests/" + guestName + "/disk0.raw": disk}}, {Name: "b"}},
 		Data:  map[string]string{"images/vmlinuz": kernel.Image, "images/initrd": initrd},
-		// On a busy machine these hosts get slower, and don't time out.
-		Counted: true, Settings: map[string]any{"timeouts": upkeepSettings["timeouts"]},
 	})
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, "--memory", fmt.Sprintf("%dM", s.options.memory), "--disk", "size="+diskSize, "--net", "bridge=lan",
 		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot))

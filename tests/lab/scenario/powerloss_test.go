@@ -5,6 +5,23 @@ import (
 	"testing"
 )
 
+// Files that were written with fsync are there on the new primary, and once more after that host alone has started cold.
+func TestFilesOutliveTheirHost(t *testing.T) {
+	s := newStage(t, options{})
+	w := s.startWriter()
+	w.more(60)
+	_, survivor := s.pullPlug()
+	w.more(60)
+	s.check(w.acknowledged())
+	w.more(20)
+
+	// Now the host that was the replica loses power too, and comes back alone.
+	s.must("the plug of "+survivor.Name+" is pulled", survivor.PowerCut())
+	files := w.acknowledged()
+	s.coldStart(survivor)
+	s.check(files)
+}
+
 // Both hosts lose power at once. The guest starts again from the disk of the last primary, and has all that it has
 // acknowledged.
 func TestPowerLossOfBothHosts(t *testing.T) {

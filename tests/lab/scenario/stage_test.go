@@ -68,14 +68,12 @@ type options struct {
 	cpus   int
 	memory int // MiB
 	uefi   bool
-	// qemu puts QEMU on the hosts too.
-	qemu bool
-	// upkeep gives the hosts the memory and the settings for a drill, and a clock that counts instructions.
+	// realTime is for tests of clocks (lab.Options).
+	realTime bool
+	// upkeep gives the hosts the memory and the settings for a drill.
 	upkeep bool
 	// lockstep has the guest in lockstep at each power cut, whatever mode says, and makes clients insist on TLS.
 	lockstep bool
-	// protectedBoot has the guest protected while it boots, which takes longer than to boot and protect it then.
-	protectedBoot bool
 }
 
 // kept is the stage of the test before, for the next one that wants the same.
@@ -84,10 +82,26 @@ var kept *stage
 // TestMain ends the lab that the last test has left.
 func TestMain(m *testing.M) {
 	code := m.Run()
+	closeKept()
+	os.Exit(code)
+}
+
+func closeKept() {
 	if kept != nil {
 		kept.close()
+		kept = nil
 	}
-	os.Exit(code)
+}
+
+// emptyStage is for a test that builds its own lab.
+func emptyStage(t *testing.T) *stage {
+	closeKept()
+	s := &stage{T: t, began: time.Now(), last: time.Now()}
+	t.Cleanup(func() {
+		s.explain()
+		s.close()
+	})
+	return s
 }
 
 // newStage returns a stage with its guest protected and ready to be logged in to: that of the test before if it was the same
@@ -104,7 +118,7 @@ func newStage(t *testing.T, o options) *stage {
 	}
 	s := kept
 	kept = nil
-	if s != nil && (s.options != o || o.protectedBoot || s.spent) {
+	if s != nil && s.options != o {
 		s.close()
 		s = nil
 	}
@@ -115,7 +129,7 @@ func newStage(t *testing.T, o options) *stage {
 	s.T, s.began, s.last = t, time.Now(), time.Now()
 	// The lab ends with a test that fails; what it needs comes last, as cleanups run backwards.
 	t.Cleanup(func() {
-		if !t.Failed() {
+		if !t.Failed() && !s.spent {
 			kept = s
 			return
 		}
@@ -170,14 +184,10 @@ func (s *stage) build() {
 	disk := map[string]string{"pollux/guests/" + guestName + "/disk0.raw": s.image.Disk}
 	wanted := lab.Options{
 		Hosts: []lab.HostOptions{{Name: "a", Data: disk}, {Name: "b", Data: disk}}, MemoryMiB: 1024 + o.memory, Firmware: o.uefi,
-		Data: map[string]string{"images/vmlinuz": s.image.Kernel, "images/initrd": s.image.Initrd},
-	}
-	if o.qemu {
-		maps.Copy(wanted.Data, s.qemuFiles())
-		wanted.Modules = append(wanted.Modules, "vhost_net")
+		Data: map[string]string{"images/vmlinuz": s.image.Kernel, "images/initrd": s.image.Initrd}, RealTime: o.realTime,
 	}
 	if o.upkeep {
-		wanted.MemoryMiB, wanted.DiskMiB, wanted.Settings, wanted.Counted = 1536+2*o.memory, 8192, upkeepSettings, true
+		wanted.MemoryMiB, wanted.DiskMiB, wanted.Settings = 1536+2*o.memory, 8192, upkeepSettings
 	}
 	s.open(wanted)
 	args := []string{"--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--disk", fmt.Sprintf("size=%d", s.image.DiskBytes), "--net", "bridge=lan"}
@@ -187,29 +197,25 @@ func (s *stage) build() {
 	if o.uefi {
 		args = append(args, "--firmware", "uefi")
 	} else {
-		line := s.image.Cmdline + patientBoot
-		if o.upkeep {
-			line += parts.QuickBoot
-		}
+		line := s.image.Cmdline + patientBoot + parts.QuickBoot
 		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", line)
 	}
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	b := s.lab.Host("b")
-	if o.upkeep { // with a mark its image counts as an old copy, of which only what differs is sent
-		s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")
-	}
-	if !o.protectedBoot {
-		s.must("host b is off for now", b.PowerOff(ctx))
-	}
+	// With a mark, b's image counts as an old copy, and only the differences are sent.
+	s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")
+	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()
-	if !o.protectedBoot {
-		if o.upkeep { // to check a password costs the server more than many transactions
-			s.inGuest(`sed -i '/samenet/s/scram-sha-256/trust/' /etc/postgresql/*/main/pg_hba.conf && pkill -HUP -o -x postgres && sync`)
-		} else {
-			s.install()
-		}
-		s.must("host b is on again", b.PowerOn(ctx))
+	if o.image == postgres { // checking a password costs the server more than many transactions
+		s.databaseUp()
+		s.inGuest(`sed -i '/samenet/s/scram-sha-256/trust/' /etc/postgresql/*/main/pg_hba.conf && pkill -HUP -o -x postgres && sync`)
+	} else {
+		s.dicomUp()
 	}
+	if !o.upkeep {
+		s.install()
+	}
+	s.must("host b is on again", b.PowerOn(ctx))
 	s.protected()
 }
 
@@ -255,11 +261,7 @@ func (s *stage) again() {
 func (s *stage) startGuest() {
 	s.Helper()
 	ctx := s.Context()
-	if s.options.upkeep {
-		s.pollux("guest", "start", guestName, "--wait", "10m")
-	} else {
-		s.must("the guest is started", s.cluster.Start(ctx, guestName))
-	}
+	s.pollux("guest", "start", guestName, "--wait", "10m")
 	ip, err := s.cluster.Address(ctx, guestName)
 	s.must("it has its address", err)
 	s.address = ip.String()
@@ -492,6 +494,7 @@ func (s *stage) disks() map[string]string {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
 	defer cancel()
+	s.spent = true // a new stage is quicker than a protected boot
 	copies := make(map[string]string)
 	for _, h := range s.lab.Hosts() {
 		if h.On() {

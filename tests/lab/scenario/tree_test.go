@@ -9,7 +9,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/pollux-ha/pollux/tests/lab"
@@ -131,23 +130,6 @@ func (s *stage) check(files int) {
 	if !strings.HasPrefix(out, fmt.Sprint(files, " ")) {
 		s.Errorf("the check said %q", out)
 	}
-}
-
-// Files that were written with fsync are there on the new primary, and once more after that host alone has started cold.
-func TestFilesOutliveTheirHost(t *testing.T) {
-	s := newStage(t, options{})
-	w := s.startWriter()
-	w.more(60)
-	_, survivor := s.pullPlug()
-	w.more(60)
-	s.check(w.acknowledged())
-	w.more(20)
-
-	// Now the host that was the replica loses power too, and comes back alone.
-	s.must("the plug of "+survivor.Name+" is pulled", survivor.PowerCut())
-	files := w.acknowledged()
-	s.coldStart(survivor)
-	s.check(files)
 }
 
 // coldStart switches on hosts that were all off, and waits until the guest has started from the disk of the first.

@@ -13,10 +13,7 @@ import (
 )
 
 // upkeepSettings have a drill's command that PostgreSQL itself must answer, not only the guest's kernel: it asks whether the server speaks TLS.
-// A host that copies disks beside its guest, on its one emulated processor, may be silent for longer than the lab's other hosts.
-var upkeepSettings = map[string]any{"timeouts": map[string]string{
-	"silence": "20s", "stream_heartbeat": "100ms", "raft_heartbeat": "15s", "raft_election": "15s", "raft_lease": "15s", "propose": "1m", "stop": "10m",
-}, "drills": map[string]any{"commands": map[string][]string{
+var upkeepSettings = map[string]any{"drills": map[string]any{"commands": map[string][]string{
 	"postgres": {"/bin/sh", "-c", `printf '\000\000\000\010\004\322\026\057' | nc $POLLUX_ADDRESS 5432 | grep -q '^[SN]'`},
 }}}
 
@@ -141,7 +138,7 @@ const wallClocks = 4 * time.Second
 
 // A guest that is suspended under load goes on where its replica was, with its connections and the right time. Its hosts' clocks have to be right for that.
 func TestSuspend(t *testing.T) {
-	s := newStage(t, options{})
+	s := newStage(t, options{realTime: true})
 	s.databaseUp()
 	c := s.startClock()
 	l := s.busy()

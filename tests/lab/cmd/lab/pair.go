@@ -23,7 +23,7 @@ const pairHelp = `orders:  a COMMAND    a shell command on host a (or b)
 
 // runPair sets up two hosts and a witness and takes orders.
 func runPair(ctx context.Context) error {
-	l, err := lab.Open(ctx, lab.Options{}, say)
+	l, err := lab.Open(ctx, lab.Options{RealTime: true}, say)
 	if err != nil {
 		return err
 	}
