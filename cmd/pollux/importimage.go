@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
 )
 
 // importImageCommand is "guest import" for the daemon, which creates the guest itself.
@@ -28,6 +30,15 @@ func importImageCommand() *cobra.Command {
 				return fmt.Errorf("read the job: %w", err)
 			}
 			out := json.NewEncoder(cmd.OutOrStdout())
+			paths := strings.NewReplacer()
+			if sandbox.Inside() {
+				job, paths = sandboxPaths(job)
+			} else if !job.Unconfined {
+				if err := importInSandbox(cmd.Context(), job, cmd.OutOrStdout()); err != nil {
+					return out.Encode(images.ImportReport{Error: err.Error()})
+				}
+				return nil
+			}
 			var told time.Time
 			plan, err := importImage(cmd.Context(), job, func(disk int, done, total int64) {
 				if time.Since(told) > 200*time.Millisecond {
@@ -36,7 +47,7 @@ func importImageCommand() *cobra.Command {
 				}
 			})
 			if err != nil {
-				return out.Encode(images.ImportReport{Error: err.Error()})
+				return out.Encode(images.ImportReport{Error: paths.Replace(err.Error())})
 			}
 			return out.Encode(images.ImportReport{Plan: plan})
 		},

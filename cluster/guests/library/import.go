@@ -1,12 +1,14 @@
 package library
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -20,6 +22,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -31,6 +35,8 @@ const (
 	// planTime allows for a large compressed image, whose size is known only after it has been read.
 	planTime     = 5 * time.Minute
 	reserveEvery = 250 * time.Millisecond
+	// maxReport limits a line of the importer's output.
+	maxReport = 4 << 20
 )
 
 // Import converts one image into the disks of a new guest on this host.
@@ -39,6 +45,7 @@ type Import struct {
 	image images.Image
 	guest string
 	job   images.ImportJob
+	disks []pact.DiskSpec // as planned
 }
 
 // NewImport checks that this host can import an image as a guest. It changes nothing.
@@ -56,7 +63,9 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	if !l.cleaned.Load() {
 		return nil, refuse("the daemon of %s is still starting: try again", l.p.Config.Name)
 	}
-	m := &Import{l, i, guest, images.ImportJob{Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges}}
+	m := &Import{l: l, image: i, guest: guest, job: images.ImportJob{
+		Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges, Unconfined: l.p.Config.DataPlane.Confine == link.ConfineOff,
+	}}
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
 			return nil, refuse("%w. Upload the driver ISO to this host", err)
@@ -78,9 +87,21 @@ func (m *Import) staging() string {
 
 // Plan reads the image's headers and description.
 func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
-	ctx, cancel := context.WithTimeout(ctx, planTime)
-	defer cancel()
-	return m.run(ctx, "", func(images.ImportReport) {})
+	plan, err := m.run(ctx, "", planTime, func(images.ImportReport) {})
+	if err == nil {
+		m.disks = plan.Spec.Disks
+	}
+	return plan, err
+}
+
+// convertTime allows for storage that reads 1 MiB/s, and for unpacking empty space at 64 MiB/s.
+func (m *Import) convertTime() time.Duration {
+	const month = 30 * 24 * 60 * 60
+	seconds := uint64(m.image.SizeBytes) >> 20
+	for _, d := range m.disks {
+		seconds += d.SizeBytes >> 26
+	}
+	return time.Hour + time.Duration(min(seconds, month))*time.Second
 }
 
 // Convert writes the disks, moves them to the guest's directory and calls create. Unless keep then says otherwise, an error removes them.
@@ -101,7 +122,7 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 		}
 	}()
 	disks, dir := filepath.Join(m.staging(), "disks"), m.l.p.Config.GuestDir(m.guest)
-	plan, err := m.run(ctx, disks, progress)
+	plan, err := m.run(ctx, disks, m.convertTime(), progress)
 	if err != nil {
 		return err
 	}
@@ -121,7 +142,9 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 
 // run starts the importer, which gets a hard link to the image in a directory of its own. So it sees the image's name and no neighboring
 // files, and the image can be deleted meanwhile.
-func (m *Import) run(ctx context.Context, target string, progress func(images.ImportReport)) (*images.ImportPlan, error) {
+func (m *Import) run(ctx context.Context, target string, limit time.Duration, progress func(images.ImportReport)) (*images.ImportPlan, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, refuse("reading %s timed out after %v: check the host's storage, or use `pollux guest import`", m.image.Name, limit))
+	defer cancel()
 	dir, err := os.MkdirTemp(m.l.p.Config.LibraryDir(), importPrefix)
 	if err != nil {
 		return nil, err
@@ -148,12 +171,10 @@ func (m *Import) run(ctx context.Context, target string, progress func(images.Im
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start the importer: %w", err)
+		return nil, fmt.Errorf("start the importer: %w", cmp.Or(context.Cause(ctx), err))
 	}
-	var last images.ImportReport
-	for lines := json.NewDecoder(stdout); lines.Decode(&last) == nil; {
-		progress(last)
-	}
+	last := readReports(stdout, progress)
+	stdout.Close() // an importer that still writes gets an error
 	switch err := cmd.Wait(); {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -161,8 +182,30 @@ func (m *Import) run(ctx context.Context, target string, progress func(images.Im
 		return nil, refuse("%s", strings.ReplaceAll(last.Error, dir+"/", ""))
 	case err != nil || last.Plan == nil:
 		return nil, fmt.Errorf("the importer ended without a result (%s): %s", cmd.ProcessState, plain.Short(stderr.String(), 300))
+	case namesHostFiles(last.Plan.Spec):
+		return nil, refuse("%s names a file of the host, which an uploaded image must not do", m.image.Name)
 	}
 	return last.Plan, nil
+}
+
+// readReports returns the last report. The image may have compromised the importer, so its output is untrusted.
+func readReports(r io.Reader, progress func(images.ImportReport)) (last images.ImportReport) {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxReport)
+	for lines.Scan() {
+		if err := json.Unmarshal(lines.Bytes(), &last); err != nil {
+			return images.ImportReport{}
+		}
+		progress(last)
+	}
+	if lines.Err() != nil {
+		return images.ImportReport{}
+	}
+	return last
+}
+
+func namesHostFiles(s pact.Spec) bool {
+	return s.Kernel != "" && !strings.HasPrefix(s.Kernel, "builtin:") || s.Initrd != "" || s.CDROM != pact.CDROM{}
 }
 
 func (l *Library) remove(dir string) {

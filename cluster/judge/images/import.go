@@ -26,6 +26,8 @@ type ImportJob struct {
 	Bridges    map[string]string `json:"bridges,omitempty"`     // of the host's configuration
 	// Target is the directory for the disks. Empty: only plan.
 	Target string `json:"target,omitempty"`
+	// Unconfined runs the job without the sandbox.
+	Unconfined bool `json:"unconfined,omitempty"`
 }
 
 // ImportReport is one line of the output of ImportCommand. The last one has the plan or the error.

@@ -2,6 +2,7 @@ package windows
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/tests/parts"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
@@ -398,4 +400,21 @@ scsi0:1.fileName = "data.vmdk"
 		t.Fatalf("once more, exit code %d: %s", code, said)
 	}
 	outcome{release: "2k25"}.check(t, p, system, again)
+}
+
+// The daemon's importer injects drivers from inside its sandbox.
+func TestDriversForAnUpload(t *testing.T) {
+	need(t)
+	p, dir := phony{build: "26100", loaders: bothLoaders}, t.TempDir()
+	system := p.disk(t)
+	job := images.ImportJob{
+		Options: images.ImportOptions{MemoryBytes: 1 << 30}, File: dir + "/system.vmdk", DriverFile: iso(t, "2k25"), Target: dir + "/disks",
+	}
+	run(t, "", "qemu-img", "convert", "-f", "raw", "-O", "vmdk", system, job.File)
+	input, err := json.Marshal(job)
+	must(t, err)
+	if reports := run(t, string(input), program, images.ImportCommand); strings.Contains(reports, `"error"`) {
+		t.Fatal(reports)
+	}
+	outcome{release: "2k25"}.check(t, p, system, job.Target+"/disk0.raw")
 }

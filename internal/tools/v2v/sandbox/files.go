@@ -28,20 +28,25 @@ type files struct {
 	failed error // the first read or write that did
 }
 
-// mount runs on the sandbox's thread.
-func (f *files) mount() error {
+// mountFUSE runs on the sandbox's thread.
+func mountFUSE() (int, error) {
 	if err := os.Mkdir(root+filesDir, 0o755); err != nil {
-		return err
+		return 0, err
 	}
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("open /dev/fuse (modprobe fuse): %w", err)
+		return 0, fmt.Errorf("open /dev/fuse (modprobe fuse): %w", err)
 	}
 	options := fmt.Sprintf("fd=%d,rootmode=40000,user_id=%d,group_id=%[2]d", fd, user)
 	if err := unix.Mount("pollux", root+filesDir, "fuse", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, options); err != nil {
 		unix.Close(fd)
-		return fmt.Errorf("mount its files: %w", err)
+		return 0, fmt.Errorf("mount its files: %w", err)
 	}
+	return fd, nil
+}
+
+func (f *files) serve(fd int) (err error) {
+	unix.CloseOnExec(fd)
 	// By this name the library takes a descriptor that is mounted already.
 	f.server, err = fs.Mount(fmt.Sprint("/dev/fd/", fd), f, &fs.Options{UID: user, GID: user, MountOptions: fuse.MountOptions{DisableXAttrs: true, DisableSplice: true}})
 	return err

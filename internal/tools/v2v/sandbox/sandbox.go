@@ -2,7 +2,8 @@
 //
 // A program runs as a user that no account is, without capabilities or a network, and sees no other process. Of the host's files it sees
 // the installed programs and libraries, read-only. Its data are those that Show has given it, which this process serves by FUSE: the
-// kernel parses none of them, and what the program writes stays in memory.
+// kernel parses none of them, and what the program writes stays in memory. Reexec runs this program itself in a sandbox, with selected
+// files of the host.
 package sandbox
 
 import (
@@ -30,7 +31,7 @@ const (
 	root = "/tmp"
 	// The limits of one run of a program.
 	maxMemory    = 2 << 30
-	maxProcesses = 256
+	maxProcesses = 4096 // threads count, and all sandboxes of a host share it
 	maxTime      = 10 * time.Minute
 	maxComplaint = 4 << 10
 )
@@ -39,13 +40,34 @@ const (
 type Box struct {
 	work  chan func()
 	files *files
+	// nested is set in a process that Reexec has started. Its programs share its sandbox.
+	nested bool
 }
 
-// Open makes a sandbox, which takes root's rights.
+// Open makes a sandbox, which takes root's rights or Job.Nested.
 func Open() (*Box, error) {
+	return newBox(func(b *Box) (err error) {
+		fd := nestedFD
+		if b.nested = Inside(); !b.nested {
+			if err := unshare(); err != nil {
+				return err
+			}
+			if err := buildRoot(); err != nil {
+				return err
+			}
+			if fd, err = mountFUSE(); err != nil {
+				return err
+			}
+		}
+		return b.files.serve(fd)
+	})
+}
+
+// newBox calls build on the sandbox's thread.
+func newBox(build func(*Box) error) (*Box, error) {
 	b := &Box{work: make(chan func()), files: &files{}}
 	go b.serve()
-	if err := b.do(b.build); err != nil {
+	if err := b.do(func() error { return build(b) }); err != nil {
 		b.Close()
 		if errors.Is(err, os.ErrPermission) {
 			err = fmt.Errorf("%w: this requires root, outside of a container", err)
@@ -82,12 +104,14 @@ func (b *Box) do(f func() error) error {
 
 // Close ends the sandbox.
 func (b *Box) Close() {
-	_ = b.do(b.files.unmount) // what stays goes with the thread
+	if !b.nested {
+		_ = b.do(b.files.unmount) // what stays goes with the thread
+	}
 	close(b.work)
 }
 
-// build gives the thread its namespaces, and puts the root directory together.
-func (b *Box) build() error {
+// unshare gives the thread its namespaces.
+func unshare() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC); err != nil {
 		return fmt.Errorf("leave the host's namespaces: %w", err)
 	}
@@ -95,6 +119,10 @@ func (b *Box) build() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
+	return nil
+}
+
+func buildRoot() error {
 	if err := unix.Mount("pollux", root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=1m,mode=0755"); err != nil {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
@@ -107,9 +135,6 @@ func (b *Box) build() error {
 	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.WriteFile(root+"/etc/mtab", nil, 0o644)); err != nil {
 		return err
 	}
-	if err := b.files.mount(); err != nil {
-		return err
-	}
 	return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 }
 
@@ -117,18 +142,34 @@ func takeAlong(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err := os.Mkdir(root+dir, 0o755); err != nil {
-		return err
-	}
-	if err := unix.Mount(dir, root+dir, "", unix.MS_BIND, ""); err != nil {
-		return err
-	}
-	return unix.Mount("", root+dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "")
+	return bind(dir, dir, unix.MS_RDONLY|unix.MS_NODEV)
 }
+
+// bind mounts a file or directory at a path of the sandbox.
+func bind(source, path string, flags uintptr) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	if path = root + path; info.IsDir() {
+		err = os.MkdirAll(path, 0o755)
+	} else {
+		err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644))
+	}
+	if err != nil {
+		return err
+	}
+	if err := unix.Mount(source, path, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+	return unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_NOSUID|flags, "")
+}
+
+const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // Find says where a program is, among those that a sandbox sees.
 func Find(program string) (string, error) {
-	for _, dir := range []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"} {
+	for _, dir := range filepath.SplitList(searchPath) {
 		if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
 			return path, nil
 		}
@@ -166,12 +207,8 @@ func (b *Box) Run(ctx context.Context, most int, program string, args ...string)
 	cmd := exec.CommandContext(limited, limiter, append([]string{fmt.Sprint("--as=", maxMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", path}, args...)...)
 	out := &bounded{most: most, full: func() { stop(fmt.Errorf("%w: more than %d bytes", ErrTooMuch, most)) }}
 	complaint := &bounded{most: maxComplaint, full: func() {}}
-	// Pipes throughout, and a session of its own: it gets hold of no terminal.
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir, cmd.Env = strings.NewReader(""), out, complaint, "/", []string{"LC_ALL=C.UTF-8"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Chroot: root, Credential: &syscall.Credential{Uid: user, Gid: user}, Cloneflags: unix.CLONE_NEWPID, Setsid: true, Pdeathsig: syscall.SIGKILL,
-	}
-	if err := b.do(cmd.Start); err != nil {
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), out, complaint
+	if err := b.start(cmd); err != nil {
 		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
 	}
 	err = cmd.Wait()
@@ -185,6 +222,18 @@ func (b *Box) Run(ctx context.Context, most int, program string, args ...string)
 		return nil, &Failure{program, exit.ExitCode(), complaint.kept.String()}
 	}
 	return out.kept.Bytes(), err
+}
+
+// start gives the program a session of its own. With pipes for its standard files, it gets hold of no terminal.
+func (b *Box) start(cmd *exec.Cmd) error {
+	attr := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	if b.nested {
+		cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
+	} else {
+		attr.Chroot, attr.Credential, attr.Cloneflags = root, &syscall.Credential{Uid: user, Gid: user}, unix.CLONE_NEWPID
+	}
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", append(cmd.Env, "LC_ALL=C.UTF-8"), attr
+	return b.do(cmd.Start)
 }
 
 // bounded keeps the first bytes that are written to it.

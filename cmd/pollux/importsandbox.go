@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+)
+
+// sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
+func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
+	const imageDir, driverFile = "/input/image/", "/input/drivers.iso"
+	back := strings.NewReplacer(imageDir, "", driverFile, job.Options.VirtioWin, sandbox.OutputDir, job.Target)
+	job.File = imageDir + filepath.Base(job.File)
+	if job.DriverFile != "" {
+		job.DriverFile = driverFile
+	}
+	if job.Target != "" {
+		job.Target = sandbox.OutputDir
+	}
+	return job, back
+}
+
+// importInSandbox is the privileged part of an import. It reads neither the image nor the reports.
+func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Writer) error {
+	// The daemon's score protects guests. When memory runs out, an import must die first.
+	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
+		return err
+	}
+	input, err := json.Marshal(job)
+	if err != nil {
+		return err
+	}
+	inside, _ := sandboxPaths(job)
+	run := sandbox.Job{Args: []string{images.ImportCommand}, Stdin: input, Stdout: reports, Inputs: map[string]string{inside.File: job.File}}
+	if job.DriverFile != "" {
+		run.Inputs[inside.DriverFile], run.Nested = job.DriverFile, true
+	}
+	if job.Target != "" {
+		run.Output = job.Target + ".untrusted"
+	}
+	err = sandbox.Reexec(ctx, run)
+	switch {
+	case errors.As(err, new(*sandbox.Failure)):
+		return fmt.Errorf("%w. An import may use %d GiB of memory; `pollux guest import` has no such limit", err, sandbox.JobMemory>>30)
+	case err != nil:
+		return fmt.Errorf("%w. If you trust the image, use `pollux guest import`, which needs no sandbox", err)
+	case job.Target == "":
+		return nil
+	}
+	return collectDisks(run.Output, job.Target)
+}
+
+// collectDisks moves the disks, and nothing else, to a directory that the sandbox has never had.
+func collectDisks(output, target string) error {
+	if err := os.Mkdir(target, 0o700); err != nil {
+		return err
+	}
+	for i := range pact.MaxDisks {
+		name := fmt.Sprintf("disk%d.raw", i)
+		err := sandbox.Reclaim(filepath.Join(output, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := durable.Rename(filepath.Join(output, name), filepath.Join(target, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

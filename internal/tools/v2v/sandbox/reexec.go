@@ -1,0 +1,180 @@
+package sandbox
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// OutputDir is Job.Output inside the sandbox.
+	OutputDir = "/output"
+	// JobMemory limits the heap of each process of a job. A limit on address space would count what Go and glibc merely reserve.
+	JobMemory = 4 << 30
+
+	selfPath = "/self/pollux"
+	// nestedFD is the FUSE connection of Job.Nested.
+	nestedFD = 3
+)
+
+// Job is a run of this program in a sandbox.
+type Job struct {
+	Args   []string
+	Stdin  []byte
+	Stdout io.Writer
+	// Inputs maps paths in the sandbox to files of the host, which are mounted read-only. They stay readable for the sandbox's group.
+	Inputs map[string]string
+	// Output, if set, is a directory that Reexec creates for the job to write to. Take files from it only with Reclaim.
+	Output string
+	// Nested lets the job call Open once. It needs /dev/fuse.
+	Nested bool
+}
+
+// Inside reports whether Reexec has started this process.
+func Inside() bool { return os.Getuid() == user }
+
+// Reexec runs a job until it ends or ctx does. None of its processes is left afterwards.
+func Reexec(ctx context.Context, j Job) error {
+	limiter, err := Find("prlimit")
+	if err != nil {
+		return fmt.Errorf("%w: install util-linux", err)
+	}
+	limits := []string{fmt.Sprint("--data=", JobMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", selfPath}
+	cmd := exec.CommandContext(ctx, limiter, append(limits, j.Args...)...)
+	complaint := &bounded{most: maxComplaint, full: func() {}}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(j.Stdin), j.Stdout, complaint
+	cmd.Env = []string{"PATH=" + searchPath, fmt.Sprint("GOMEMLIMIT=", JobMemory/2), "GOMAXPROCS=4"}
+	b, err := newBox(func(*Box) error {
+		if err := j.build(); err != nil || !j.Nested {
+			return err
+		}
+		fd, err := mountFUSE()
+		if err == nil {
+			cmd.ExtraFiles = []*os.File{os.NewFile(uintptr(fd), "fuse")}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	err = b.start(cmd)
+	for _, f := range cmd.ExtraFiles { // or requests would wait forever once the job has died
+		f.Close()
+	}
+	if err != nil {
+		return fmt.Errorf("start the sandboxed process: %w", err)
+	}
+	err = cmd.Wait()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return &Failure{"the sandboxed process", exit.ExitCode(), complaint.kept.String()}
+	}
+	return err
+}
+
+// build runs on the sandbox's thread.
+func (j Job) build() error {
+	if err := unshare(); err != nil {
+		return err
+	}
+	// The new root may cover the sources, so they are opened first.
+	sources := map[string]*os.File{}
+	defer func() {
+		for _, f := range sources {
+			f.Close()
+		}
+	}()
+	if err := j.openSources(sources); err != nil {
+		return err
+	}
+	if err := buildRoot(); err != nil {
+		return err
+	}
+	for path, f := range sources {
+		flags := uintptr(unix.MS_NODEV | unix.MS_NOEXEC)
+		if path != OutputDir {
+			flags |= unix.MS_RDONLY
+		}
+		if err := bind(fmt.Sprint("/proc/self/fd/", f.Fd()), path, flags); err != nil {
+			return fmt.Errorf("bind-mount %s: %w", f.Name(), err)
+		}
+	}
+	return errors.Join(
+		takeAlong("/etc/ld.so.cache"), bind(os.DevNull, os.DevNull, unix.MS_RDONLY),
+		mountTmpfs("/tmp", unix.MS_NOEXEC, "size=64m,nr_inodes=64,mode=1777"), copySelf(),
+	)
+}
+
+// openSources opens the job's files and grants the sandbox's user access to them.
+func (j Job) openSources(sources map[string]*os.File) error {
+	grant := func(path, source string, owner int, mode os.FileMode) error {
+		f, err := os.Open(source)
+		if err != nil {
+			return err
+		}
+		sources[path] = f
+		return errors.Join(f.Chown(owner, user), f.Chmod(mode))
+	}
+	for path, source := range j.Inputs {
+		if err := grant(path, source, -1, 0o640); err != nil {
+			return err
+		}
+	}
+	if j.Output == "" {
+		return nil
+	}
+	if err := os.Mkdir(j.Output, 0o700); err != nil {
+		return err
+	}
+	return grant(OutputDir, j.Output, user, 0o700)
+}
+
+func mountTmpfs(path string, flags uintptr, options string) error {
+	if err := os.Mkdir(root+path, 0o755); err != nil {
+		return err
+	}
+	return unix.Mount("pollux", root+path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|flags, options)
+}
+
+// copySelf copies the executable, because one that an upgrade has replaced can't be mounted.
+func copySelf() error {
+	if err := mountTmpfs("/self", 0, "mode=0755"); err != nil {
+		return err
+	}
+	from, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := os.OpenFile(root+selfPath, os.O_WRONLY|os.O_CREATE, 0o755)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
+}
+
+// Reclaim makes a file in a finished job's output private to this process's user. It refuses links and special files.
+func Reclaim(path string) error {
+	var st unix.Stat_t
+	if err := unix.Lstat(path, &st); err != nil {
+		return &os.PathError{Op: "lstat", Path: path, Err: err}
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink != 1 {
+		return fmt.Errorf("%s is a link or a special file: treat the input as malicious", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Chown(os.Geteuid(), os.Getegid()), f.Chmod(0o600), f.Sync(), f.Close())
+}

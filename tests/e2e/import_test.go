@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+)
+
+// probingQEMU stands in for a qemu-img that an image has taken over. It reports what it can do as its error message.
+const probingQEMU = `#!/bin/bash
+can=
+for f in %s /proc/1/root; do [ -e $f ] && can+=" see $f"; done
+for f in /input/image/* /usr/bin /self/pollux /; do [ -w $f ] && can+=" write $f"; done
+(: </dev/tcp/%s) 2>/dev/null && can+=" connect"
+echo "user $(id -u), groups $(id -G), $(ulimit -d) KiB, reads $(head -c 3 /input/image/*), can:$can." >&2
+exit 1
+`
+
+// An upload is converted by a process that can reach neither the cluster's keys nor another guest's disk.
+func TestImportIsSandboxed(t *testing.T) {
+	qemuImg, err := exec.LookPath("qemu-img")
+	if users, _ := os.ReadFile("/proc/self/uid_map"); err != nil || os.Geteuid() != 0 || !bytes.Contains(users, []byte("4294967295")) {
+		t.Skip("needs root and qemu-img")
+	}
+	if !session(t) {
+		return
+	}
+	l := &large{Stage: newStageWith(t, demo.Options{NoGuest: true}), t: t}
+	ctx, a := t.Context(), l.Node("a")
+	raw, image, data := filepath.Join(l.Lab.Dir, "raw"), filepath.Join(l.Lab.Dir, "disk.qcow2"), bytes.Repeat([]byte("records "), 1<<17)
+	l.must(os.WriteFile(raw, data, 0o600))
+	l.must(exec.CommandContext(ctx, qemuImg, "convert", "-c", "-f", "raw", "-O", "qcow2", raw, image).Run())
+	_, err = a.Command(ctx, "", "image", "upload", image)
+	l.must(err)
+
+	request := console.ImportImageRequest{Guest: largeGuest, ImportOptions: images.ImportOptions{MemoryBytes: 512 << 20}}
+	_, err = a.Client().ImportImage(ctx, "disk.qcow2", request)
+	l.must(err)
+	l.await("the guest", func() bool { _, err := a.Client().Guest(ctx, largeGuest); return err == nil })
+	var st unix.Stat_t
+	l.must(unix.Lstat(l.disk("a"), &st))
+	if got, err := os.ReadFile(l.disk("a")); !bytes.Equal(got, data) || st.Uid != 0 || st.Mode != unix.S_IFREG|0o600 {
+		t.Errorf("the disk has %d bytes, owner %d and mode %o: %v", len(got), st.Uid, st.Mode, err)
+	}
+
+	// File permissions are not what keeps it out.
+	secrets := []string{a.Config.PKIDir() + "/ca.key", a.Config.PKIDir() + "/host.key", l.disk("a")}
+	for _, path := range secrets {
+		for ; strings.HasPrefix(path, l.Lab.Dir); path = filepath.Dir(path) {
+			l.must(os.Chmod(path, 0o755))
+		}
+	}
+	// The stand-in is installed only in the host's own mount namespace.
+	upper := filepath.Join(l.Lab.Dir, "usr")
+	l.must(os.MkdirAll(upper+"/local/sbin", 0o755))
+	script := fmt.Sprintf(probingQEMU, strings.Join(secrets, " "), strings.Replace(a.Config.ClusterAddress, ":", "/", 1))
+	l.must(os.WriteFile(upper+"/local/sbin/qemu-img", []byte(script), 0o755))
+	mount, err := a.Run("mount.log", "/bin/mount", "-t", "overlay", "-o", "lowerdir="+upper+":/usr", "overlay", "/usr")
+	l.must(err)
+	<-mount.Over()
+	request.Guest = "second"
+	_, err = a.Client().ImportImage(ctx, "disk.qcow2", request)
+	if want := "user 1899999999, groups 1899999999, 4194304 KiB, reads QFI, can:."; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
