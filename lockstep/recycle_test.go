@@ -2,6 +2,8 @@ package lockstep
 
 import (
 	"bytes"
+	"runtime"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 
@@ -11,6 +13,9 @@ import (
 
 // An epoch that was sent may have to be sent again, so its buffers are recycled only once the replica holds it.
 func TestUnacknowledgedWritesKeepTheirBuffers(t *testing.T) {
+	// A pool keeps a buffer for the processor that returned it, and drops it in a collection.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 4*platform.ChunkBytes)
 		defer b.close()
@@ -28,6 +33,7 @@ func TestUnacknowledgedWritesKeepTheirBuffers(t *testing.T) {
 			all := b.e.twin.flight.epochs
 			return len(all) > 0 && all[len(all)-1].digest != checkpoint.Digest{}
 		})
+		synctest.Wait()
 		for range 100 {
 			clear(platform.NewChunk(len(want)))
 		}

@@ -195,7 +195,7 @@ func (v *visit) reviews() {
 	v.must(v.as("eve", "events", "reviewed", through, "--note", "vic will get training", "--next", "1s"))
 	alarms := func() (string, error) { return v.root("alarm", "list") }
 	v.until(alarms, "the events have not been reviewed since")
-	if next := v.until(func() (string, error) { return v.as("eve", "events", "--since-last-review") }, "remove the user vic", "since the review by user:eve"); strings.Contains(next, "ada moved") {
+	if next := v.until(func() (string, error) { return v.as("eve", "events", "--since-last-review") }, "remove the user vic", "since the review by user:eve"); strings.Contains(next, "ada switched over") {
 		v.t.Errorf("what was reviewed comes again:\n%s", next)
 	}
 	v.must(v.as("eve", "events", "reviewed", "--next", "7d"))
