@@ -21,8 +21,8 @@ func TestWhatIsSaidOfLockstep(t *testing.T) {
 	} {
 		var g Guest
 		g.Primary, g.Replica, g.Processes = "a", "b", make([]Process, 2)
-		g.Processes[0].Host, g.Processes[0].Status = "a", &link.Status{Role: link.RolePrimary, Replication: link.Replication{Lockstep: l}}
-		g.Processes[1].Host, g.Processes[1].Status = "b", &link.Status{Role: link.RoleReplica, Replication: link.Replication{SecondCopy: &link.SecondCopy{Processors: 0.75}}}
+		g.Processes[0].Host, g.Processes[0].Status = "a", &link.Status{Role: link.RolePrimary, Lockstep: l}
+		g.Processes[1].Host, g.Processes[1].Status = "b", &link.Status{Role: link.RoleReplica, SecondCopy: &link.SecondCopy{Processors: 0.75}}
 		if said := g.Lockstep(); said != nil {
 			t.Errorf("of a guest that has checkpoints by order: %q", said)
 		}

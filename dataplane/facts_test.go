@@ -20,7 +20,7 @@ func TestNoticesPass(t *testing.T) {
 	p.roles.Open(roles.Config{Timeouts: link.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Changed: p.change, Log: p.log})
 	defer p.roles.Close()
 	told := func() link.Status {
-		s := link.Status{Environment: link.Environment{NoRoom: "disk 0 are waiting for disk space"}}
+		s := link.Status{NoRoom: "disk 0 are waiting for disk space"}
 		p.tellFacts(&s, pact.Assignment{})
 		return s
 	}

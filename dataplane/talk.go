@@ -280,8 +280,8 @@ func (p *process) status() link.Status {
 	state, acked, _ := p.roles.Side().State()
 	s := link.Status{
 		Guest: p.cfg.Guest, Party: p.cfg.Party, Term: a.Term, Mode: "stopped", Role: link.RoleWaiting,
-		Replication: link.Replication{EpochAcked: acked, EpochDurable: p.store.Durable()},
-		Environment: link.Environment{Confinement: p.confinement},
+		EpochAcked: acked, EpochDurable: p.store.Durable(),
+		Confinement: p.confinement,
 	}
 	switch state {
 	case core.Syncing:

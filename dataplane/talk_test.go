@@ -15,7 +15,7 @@ import (
 func TestIdleStatusIsToldNowAndThen(t *testing.T) {
 	var last told
 	status := func(epochs uint64) link.Status {
-		return link.Status{Guest: "g", Replication: link.Replication{Epochs: epochs, TimingsUs: map[string]link.Summary{"pause": {P50: 100}}}}
+		return link.Status{Guest: "g", Epochs: epochs, TimingsUs: map[string]link.Summary{"pause": {P50: 100}}}
 	}
 	for look, c := range []struct {
 		epochs uint64

@@ -18,15 +18,6 @@ type Status struct {
 	// "watchdog". Empty: it does not.
 	Kept string `json:"kept,omitempty"`
 
-	Replication
-	Integrity
-	Environment
-	Devices
-	Operations
-}
-
-// Replication is the progress and cost of the checkpoint stream.
-type Replication struct {
 	EpochCaptured pact.Epoch `json:"epoch_captured"`
 	EpochAcked    pact.Epoch `json:"epoch_acked"`
 	EpochDurable  pact.Epoch `json:"epoch_durable"`
@@ -56,10 +47,7 @@ type Replication struct {
 	TimingsUs map[string]Summary `json:"timings_us,omitempty"`
 	// Histograms are of all epochs since the process became the primary, by name; nil: of no primary. Until level 2: of a primary, too.
 	Histograms map[string]Histogram `json:"histograms,omitempty"`
-}
 
-// Integrity counts what was compared with the replica, and repaired.
-type Integrity struct {
 	Heals  uint64 `json:"heals,omitempty"`  // damaged pages of guest memory that were replaced with the replica's copy
 	Resent uint64 `json:"resent,omitempty"` // pages that were sent again because the replica's copies were of no use
 	// Scrubbed are pages that were compared with the replica's, Diverged those that differed.
@@ -70,10 +58,7 @@ type Integrity struct {
 	DiskResent   uint64 `json:"disk_resent_bytes,omitempty"`
 	DiskScrubbed uint64 `json:"disk_scrubbed_bytes,omitempty"`
 	DiskDiverged uint64 `json:"disk_diverged_bytes,omitempty"`
-}
 
-// Environment is what the process has or lacks on its host.
-type Environment struct {
 	// Confinement says how the process is shut in: "full", "off", or "partial: " and what is missing.
 	Confinement string `json:"confinement,omitempty"`
 	// ScribeGone says that nobody writes the process's events any more: it needs another scribe.
@@ -89,10 +74,7 @@ type Environment struct {
 	NoRoom string `json:"no_room,omitempty"`
 	// LackedRoom says that something does, or did a short while ago.
 	LackedRoom bool `json:"lacked_room,omitempty"`
-}
 
-// Devices is what the guest's devices report.
-type Devices struct {
 	// SwitchFrames are those that the guest's network cards have dropped, of cards that did within the last minutes.
 	SwitchFrames []SwitchFrames `json:"switch_frames,omitempty"`
 	// VLANs are those that the process applies, by NIC; nil: no NIC has one.
@@ -105,10 +87,7 @@ type Devices struct {
 	Traffic *Traffic `json:"traffic,omitempty"`
 	// Plugging is of devices that come or go; nil: none does.
 	Plugging *Plugging `json:"plugging,omitempty"`
-}
 
-// Operations is ordered work on the guest's disks and memory.
-type Operations struct {
 	// Freeze says that file systems of the guest's are frozen, or were until the process thawed them; nil: neither.
 	Freeze *Freeze `json:"freeze,omitempty"`
 	Dump   *Dump   `json:"dump,omitempty"` // the last one that was ordered; nil: none
@@ -124,6 +103,14 @@ type Operations struct {
 	AheadFull string `json:"ahead_full,omitempty"`
 	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
 	Memory *Memory `json:"memory,omitempty"`
+
+	// Programs written against 0.4.0 reach the same values through these groups (statusgroups.go). New fields go above.
+	Replication `json:"-"`
+	Integrity   `json:"-"`
+	Environment `json:"-"`
+	Devices     `json:"-"`
+	Operations  `json:"-"`
+	decoded     *Status // as UnmarshalJSON left it
 }
 
 // Sent says how many pages went to the replica in which form.

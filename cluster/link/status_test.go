@@ -20,7 +20,7 @@ func TestStatusKeepsItsKeys(t *testing.T) {
 		timings_us,omitempty traffic,omitempty vlans,omitempty wire_bytes`)
 	var got []string
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Status]()) {
-		if tag := f.Tag.Get("json"); !f.Anonymous || tag != "" {
+		if tag := f.Tag.Get("json"); f.IsExported() && tag != "-" {
 			got = append(got, tag)
 		}
 	}

@@ -117,7 +117,7 @@ func TestCondition(t *testing.T) {
 	free := uint64(7)
 	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.Card{"g": {{Network: "lan"}}}
 	says := peers.HostInfo{Name: "b", Networks: networks, Cards: cards, FreeBytes: &free, Processes: []peers.ProcessInfo{
-		{Guest: "new"}, {Guest: "full", Status: &link.Status{Environment: link.Environment{NoRoom: "disk 0"}}}, {Guest: "was full", Status: &link.Status{Environment: link.Environment{LackedRoom: true}}},
+		{Guest: "new"}, {Guest: "full", Status: &link.Status{NoRoom: "disk 0"}}, {Guest: "was full", Status: &link.Status{LackedRoom: true}},
 	}}
 	want := diagnosis.Condition{Refuge: true, Networks: networks, Cards: cards, Free: 7, NoRoom: map[string]string{"full": "disk 0"}, Lacked: map[string]bool{"was full": true}}
 	if got := condition(says, judge.Place{}); !reflect.DeepEqual(got, want) {

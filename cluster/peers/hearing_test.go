@@ -115,7 +115,7 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		"since a moment ago":               {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]link.Moment{"g": link.At(now.Add(-time.Second))}}, ""},
 		"an earlier version tells no time": {HostInfo{Notes: map[string]string{"g": "no bridge"}}, ""},
 		"that is about another guest":      {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]link.Moment{"h": link.At(now.Add(-time.Minute))}}, ""},
-		"its process waits for room":       {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &link.Status{Environment: link.Environment{NoRoom: "full"}}}}}, "full"},
+		"its process waits for room":       {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &link.Status{NoRoom: "full"}}}}, "full"},
 		"its process is well": {HostInfo{
 			Processes: []ProcessInfo{{Guest: "g", Status: &link.Status{}}}, Notes: map[string]string{"g": "old"}, NotesSince: map[string]link.Moment{"g": link.At(now.Add(-time.Minute))},
 		}, ""},

@@ -35,11 +35,9 @@ func newBusyHost() *busyHost {
 		info := HostInfo{Name: "b", Wall: time.Now().UnixNano(), FreeBytes: new(h.looks), Notes: map[string]string{"other": "slow"}}
 		for _, guest := range []string{"g", "other"} {
 			info.Processes = append(info.Processes, ProcessInfo{Guest: guest, Address: "there", AgeSeconds: float64(h.looks), Status: &link.Status{
-				Role: link.RoleReplica,
-				Replication: link.Replication{
-					Epochs: h.looks, WireBytes: h.looks, Links: []link.Link{{RTTUs: float64(h.looks)}},
-					TimingsUs: map[string]link.Summary{"ack": {Max: float64(h.looks)}},
-				},
+				Role:   link.RoleReplica,
+				Epochs: h.looks, WireBytes: h.looks, Links: []link.Link{{RTTUs: float64(h.looks)}},
+				TimingsUs: map[string]link.Summary{"ack": {Max: float64(h.looks)}},
 			}})
 		}
 		h.change(&info)

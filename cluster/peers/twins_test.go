@@ -50,7 +50,7 @@ func TestTwin(t *testing.T) {
 		"the first that waits":                   {pact.Solo, pact.Party{}, says(onB, waits), says(onC, waits), "", onB, ""},
 		"one that has not said anything yet":     {pact.Solo, pact.Party{}, says(onB, nil), says(onC, waits), "", onB, ""},
 		"the first host may not have one":        {pact.Solo, pact.Party{}, says(onB, waits), says(onC, waits), "b", onC, ""},
-		"the first host has no room":             {pact.Solo, pact.Party{}, says(onB, &link.Status{Role: link.RoleWaiting, Environment: link.Environment{NoRoom: "full"}}), says(onC, waits), "", onC, ""},
+		"the first host has no room":             {pact.Solo, pact.Party{}, says(onB, &link.Status{Role: link.RoleWaiting, NoRoom: "full"}), says(onC, waits), "", onC, ""},
 		"the first host runs it itself":          {pact.Solo, pact.Party{}, says(onB, &link.Status{Role: link.RolePrimary}), says(onC, waits), "", onC, ""},
 		"the first host has fallen silent":       {pact.Solo, pact.Party{}, says(onB, waits), says(onC, waits), "", onC, "b"},
 		"the only one has fallen silent":         {pact.Solo, pact.Party{}, says(onB, waits), HostInfo{}, "", onB, "b"},
@@ -68,7 +68,7 @@ func TestTwin(t *testing.T) {
 }
 
 func TestOnlyGuestsThatRunOnAHostCrowdOutASecondCopy(t *testing.T) {
-	all := []ProcessInfo{{Status: &link.Status{Role: link.RoleReplica, Replication: link.Replication{SecondCopy: &link.SecondCopy{}}}}, {Status: &link.Status{Role: link.RoleReplica}}, {}}
+	all := []ProcessInfo{{Status: &link.Status{Role: link.RoleReplica, SecondCopy: &link.SecondCopy{}}}, {Status: &link.Status{Role: link.RoleReplica}}, {}}
 	if Crowd(all); all[0].Crowded {
 		t.Error("on a host that has nothing but replicas")
 	}

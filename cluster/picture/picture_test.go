@@ -55,7 +55,7 @@ func TestDecide(t *testing.T) {
 // A guest has the processes of its own hosts, and old copies on others.
 func TestWhatIsToldOfAGuest(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	filling := &link.Status{Role: link.RolePrimary, Facts: []link.Fact{{Kind: link.FactStream, Since: link.Moment{Time: now.Add(-time.Minute)}}}, Replication: link.Replication{SyncDone: 1, SyncTotal: 4}}
+	filling := &link.Status{Role: link.RolePrimary, Facts: []link.Fact{{Kind: link.FactStream, Since: link.Moment{Time: now.Add(-time.Minute)}}}, SyncDone: 1, SyncTotal: 4}
 	told := Sort(map[string]peers.HostInfo{
 		"a": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: filling}, {Guest: "lab"}}},
 		"b": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: &link.Status{Role: link.RoleReplica}}}},

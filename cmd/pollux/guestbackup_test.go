@@ -24,7 +24,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 		if b != nil {
 			b.Path = "/backup/today"
 		}
-		return &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}, {Host: "b", Status: &link.Status{Operations: link.Operations{Backup: b}}}}}
+		return &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}, {Host: "b", Status: &link.Status{Backup: b}}}}
 	}
 	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}}}
 	for name, c := range map[string]struct {

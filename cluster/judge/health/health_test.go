@@ -96,7 +96,7 @@ func TestJudge(t *testing.T) {
 		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Older: true} }), Protected, "", ""},
 		{"the replica has said nothing yet", facts(says("b", Process{Party: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
-		{"the replica's disk is full", facts(says("b", Process{Party: onB, Status: &link.Status{Term: 5, Mode: "protected", Environment: link.Environment{NoRoom: "disk 0"}}})), Unprotected, "no-room b", "free up disk space there"},
+		{"the replica's disk is full", facts(says("b", Process{Party: onB, Status: &link.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
 		{"the replica's journal lags", facts(says("b", Process{Party: onB, Status: &link.Status{
 			Party: onB, Term: 5, Mode: "protected", Facts: []link.Fact{{Kind: link.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
 		{"the replica's host lacks the medium", facts(says("b", Process{Party: onB, Status: &link.Status{

@@ -11,7 +11,7 @@ import (
 func TestASuspendedGuest(t *testing.T) {
 	type changes = []func(*Facts)
 	works := func(p pact.Party, m link.Memory) func(*Facts) {
-		return says(p.Host, Process{Party: p, Status: &link.Status{Operations: link.Operations{Memory: &m}}})
+		return says(p.Host, Process{Party: p, Status: &link.Status{Memory: &m}})
 	}
 	wanted := assigned(func(a *pact.Assignment) { a.Desired = pact.DesiredRunning })
 	both, onlyB := pact.Suspension{Hosts: []string{"b", "a"}}, pact.Suspension{Hosts: []string{"b"}, Writing: []pact.Party{onA}}

@@ -45,7 +45,7 @@ func TestTheManualHasTheTable(t *testing.T) {
 }
 
 func TestAdmit(t *testing.T) {
-	copying := link.Status{Operations: link.Operations{Backup: &link.Backup{}}}
+	copying := link.Status{Backup: &link.Backup{}}
 	job := func(kind, guest, step string) []hostinfo.DiskJob {
 		return []hostinfo.DiskJob{{Kind: kind, Guest: guest, Of: "g", Step: step}}
 	}
@@ -54,7 +54,7 @@ func TestAdmit(t *testing.T) {
 		requested Operation
 		want      string
 	}{
-		"finished work":                        {Facts{GuestRuns: true, Status: link.Status{Operations: link.Operations{Backup: &link.Backup{Done: true}}}, Jobs: []hostinfo.DiskJob{{Guest: "g", Done: true}}}, Backup, "[] <nil>"},
+		"finished work":                        {Facts{GuestRuns: true, Status: link.Status{Backup: &link.Backup{Done: true}}, Jobs: []hostinfo.DiskJob{{Guest: "g", Done: true}}}, Backup, "[] <nil>"},
 		"a snapshot is not also a backup":      {Facts{GuestRuns: true, Status: copying, Jobs: job(hostinfo.JobSnapshot, "g", "")}, Stop, "[the stop aborts the snapshot on b]"},
 		"a snapshot holds the fork":            {Facts{GuestRuns: true, Jobs: job(hostinfo.JobSnapshot, "g", hostinfo.StepCopyMemory)}, Drill, "`pollux guest cancel g`"},
 		"a clone is cancelled by its own name": {Facts{GuestRuns: true, Status: copying, Jobs: job(hostinfo.JobClone, "new", "")}, Backup, "`pollux guest cancel new`"},
@@ -63,7 +63,7 @@ func TestAdmit(t *testing.T) {
 		"a restore after the primary was lost": {Facts{GuestRuns: true, Jobs: job(hostinfo.JobRestore, "g", "")}, Start, "a restore of g is in progress on b"},
 		"a manual backup":                      {Facts{Jobs: job(hostinfo.JobBackup, "g", "")}, Start, "wait for the backup on b] <nil>"},
 		"a planned backup":                     {Facts{Planned: true, Jobs: job(hostinfo.JobBackup, "g", "")}, Start, "aborts the backup on b] <nil>"},
-		"an export":                            {Facts{GuestRuns: true, Status: link.Status{Operations: link.Operations{Export: &link.Export{}}}}, Drill, "are being exported on b"},
+		"an export":                            {Facts{GuestRuns: true, Status: link.Status{Export: &link.Export{}}}, Drill, "are being exported on b"},
 		"a drill":                              {Facts{GuestRuns: true, Drill: true}, Export, "`pollux guest drill g --stop`"},
 	} {
 		c.facts.Guest, c.facts.Host = "g", "b"

@@ -46,8 +46,8 @@ func TestSeverityOfGuests(t *testing.T) {
 func TestBehaviour(t *testing.T) {
 	frames := []link.SwitchFrames{{Card: 1, Frames: 7, Protocol: "spanning tree"}}
 	g := &picture.Guest{Assignment: pact.Assignment{Guest: "ehr"}, Processes: []picture.Process{
-		{Host: "a", ProcessInfo: peers.ProcessInfo{Status: &link.Status{Role: link.RolePrimary, Devices: link.Devices{SwitchFrames: frames}}}},
-		{Host: "b", ProcessInfo: peers.ProcessInfo{Status: &link.Status{Role: link.RoleReplica, Devices: link.Devices{SwitchFrames: frames}}}}, // of its time as the primary
+		{Host: "a", ProcessInfo: peers.ProcessInfo{Status: &link.Status{Role: link.RolePrimary, SwitchFrames: frames}}},
+		{Host: "b", ProcessInfo: peers.ProcessInfo{Status: &link.Status{Role: link.RoleReplica, SwitchFrames: frames}}}, // of its time as the primary
 		{Host: "c"},
 	}}
 	got := lines(behaviour(g))

@@ -64,7 +64,7 @@ func TestAllNameTheSameMachine(t *testing.T) {
 // A broken link is one alarm, however many guests have noticed it; a twin that is gone is no broken link.
 func TestLinks(t *testing.T) {
 	guest := func(all ...link.Link) peers.ProcessInfo {
-		return peers.ProcessInfo{Status: &link.Status{Replication: link.Replication{Links: all}}}
+		return peers.ProcessInfo{Status: &link.Status{Links: all}}
 	}
 	good, broken := link.Link{Address: "10.1.0.2:4001", Used: true, State: "good"}, link.Link{Address: "10.2.0.2:4002", State: "down", Detail: "silent"}
 	other := broken

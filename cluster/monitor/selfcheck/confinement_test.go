@@ -23,7 +23,7 @@ func TestConfinedInPart(t *testing.T) {
 		{both, []string{link.OwnUser, link.OwnFiles}, nil},
 		{link.ConfinedInPart + "system-calls (this kernel has no seccomp filters)", []string{link.OwnUser}, []string{"CONFIG_SECCOMP_FILTER"}},
 	} {
-		got := confinedInPart(link.Status{Guest: "db", Environment: link.Environment{Confinement: c.confinement}}, c.spared)
+		got := confinedInPart(link.Status{Guest: "db", Confinement: c.confinement}, c.spared)
 		if (got == "") != (c.want == nil) {
 			t.Errorf("%s but for %v: %q", c.confinement, c.spared, got)
 		}
@@ -35,7 +35,7 @@ func TestConfinedInPart(t *testing.T) {
 	}
 	// Each measure has its word of what to do.
 	for _, m := range []string{link.OwnFiles, link.Limits, link.OwnUser, link.NoCapabilities, link.SystemCalls} {
-		if confinedInPart(link.Status{Environment: link.Environment{Confinement: link.ConfinedInPart + m + " (no)"}}, nil) == "" {
+		if confinedInPart(link.Status{Confinement: link.ConfinedInPart + m + " (no)"}, nil) == "" {
 			t.Errorf("%s raises no alarm", m)
 		}
 	}

@@ -41,12 +41,10 @@ func member(t testing.TB, name string) (*Recorder, *float64) {
 func says(host string, role link.Role, seconds int64) peers.HostInfo {
 	n := uint64(seconds)
 	s := link.Status{
-		Role:        role,
-		Replication: link.Replication{Epochs: 20 * n, DirtyBytes: 2000 * n, WireBytes: 200 * n, Histograms: map[string]link.Histogram{}},
-		Devices: link.Devices{
-			Balloon: &link.Balloon{Total: 900, Free: 10, Available: 600},
-			Traffic: &link.Traffic{DiskRead: n, DiskWritten: 2 * n, NetReceived: 3 * n, NetSent: 4 * n},
-		},
+		Role:   role,
+		Epochs: 20 * n, DirtyBytes: 2000 * n, WireBytes: 200 * n, Histograms: map[string]link.Histogram{},
+		Balloon: &link.Balloon{Total: 900, Free: 10, Available: 600},
+		Traffic: &link.Traffic{DiskRead: n, DiskWritten: 2 * n, NetReceived: 3 * n, NetSent: 4 * n},
 	}
 	var pause link.Histogram
 	for range n {
@@ -283,7 +281,7 @@ func TestTakeovers(t *testing.T) {
 	*now = 60
 	const young, old = 10, 1000 // s
 	say := func(host string, incarnation pact.Incarnation, age float64, term pact.Term, detect, activate float64) {
-		s := link.Status{Role: link.RolePrimary, Term: term, Replication: link.Replication{TimingsUs: map[string]link.Summary{}}}
+		s := link.Status{Role: link.RolePrimary, Term: term, TimingsUs: map[string]link.Summary{}}
 		for phase, us := range map[string]float64{"detect": detect, "decide": detect / 10, "activate": activate} {
 			if us > 0 {
 				s.TimingsUs[phase] = link.Summary{Max: us, Samples: 1}

@@ -50,13 +50,11 @@ func crowd(guests int) view {
 	for i := range guests {
 		name := fmt.Sprintf("guest-%d", i)
 		s := &link.Status{
-			Role: link.RolePrimary,
-			Replication: link.Replication{
-				Epochs: 12, DirtyBytes: 4096, WireBytes: 100, FramesReleased: 3,
-				Lockstep:   &link.Lockstep{State: link.InLockstep, Agreed: 9, SavedSeconds: 0.5},
-				Links:      []link.Link{{Address: fmt.Sprintf("10.0.0.2:%d", 7000+i), State: "good", RTTUs: 150}},
-				Histograms: map[string]link.Histogram{link.HistogramPause: pause, link.HistogramLatency: pause},
-			},
+			Role:   link.RolePrimary,
+			Epochs: 12, DirtyBytes: 4096, WireBytes: 100, FramesReleased: 3,
+			Lockstep:   &link.Lockstep{State: link.InLockstep, Agreed: 9, SavedSeconds: 0.5},
+			Links:      []link.Link{{Address: fmt.Sprintf("10.0.0.2:%d", 7000+i), State: "good", RTTUs: 150}},
+			Histograms: map[string]link.Histogram{link.HistogramPause: pause, link.HistogramLatency: pause},
 		}
 		v.status.Guests = append(v.status.Guests, console.Guest{Name: name, State: "protected", Desired: pact.DesiredRunning, Processes: []console.Process{{Host: "a", Status: s}, {Host: "b", Status: s}}})
 		v.status.Guests[i].Backups = &console.Backups{Last: &backupplan.Backup{At: time.Unix(1000, 0), Bytes: 4096, Seconds: 2.5}, Deadline: time.Unix(2000, 0)}

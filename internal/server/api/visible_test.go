@@ -101,10 +101,7 @@ var seen = map[string]string{
 		link.Plugging: Held Stuck
 		link.Ahead: Error
 		move.Status: From GivenUp Hosts To
-		link.Status: Detail Guest Kept Mode Off Role
-		link.Replication: Filled
-		link.Environment: Confinement LogTrouble NoRoom
-		link.Operations: AheadFull
+		link.Status: AheadFull Confinement Detail Filled Guest Kept LogTrouble Mode NoRoom Off Role
 		link.SwitchFrames: Protocol
 		link.Address: Address
 		pact.Assignment: Desired Guest Halted Mode

@@ -141,8 +141,8 @@ func (s *standIn) status() link.Status {
 	n := s.epochs
 	st := link.Status{
 		Guest: s.cfg.Guest, Party: s.cfg.Party, Role: link.RoleWaiting, Term: s.a.Term, Mode: string(s.a.Mode), Facts: []link.Fact{},
-		Environment: link.Environment{Confinement: "full"},
-		Replication: link.Replication{EpochCaptured: pact.Epoch(n), EpochAcked: pact.Epoch(n), EpochDurable: pact.Epoch(n), Epochs: n},
+		Confinement:   "full",
+		EpochCaptured: pact.Epoch(n), EpochAcked: pact.Epoch(n), EpochDurable: pact.Epoch(n), Epochs: n,
 	}
 	switch s.cfg.Party {
 	case s.a.Replica:

@@ -49,7 +49,7 @@ func oneBackupAtATime(t *testing.T) {
 		p.backedUp(&link.Backup{Path: dir, Turn: 1})
 		p.backedUp(&link.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
 	})
-	later := link.Status{Operations: link.Operations{Backup: &link.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}}
+	later := link.Status{Backup: &link.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}
 	if b := later.BackupInto(dir); b == nil || b.Error != "no room" {
 		t.Errorf("after the next backup, its outcome is %+v", b)
 	}

@@ -82,7 +82,7 @@ func TestADumpOnceMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "dump")
 		first := &link.Dump{Path: path, Done: true, Error: "no space", Turn: 1}
-		p := &Process{log: zap.NewNop(), poke: make(chan struct{}, 1), hello: &link.Hello{TakesFiles: true}, status: &link.Status{Operations: link.Operations{Dump: first}}}
+		p := &Process{log: zap.NewNop(), poke: make(chan struct{}, 1), hello: &link.Hello{TakesFiles: true}, status: &link.Status{Dump: first}}
 		if err := p.Dump(link.Order{Kind: link.OrderDump, Path: path}, hostfile.Targets{}); err != nil {
 			t.Fatal(err)
 		}

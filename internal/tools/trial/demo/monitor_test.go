@@ -61,12 +61,12 @@ func TestMonitor(t *testing.T) {
 	defer cancel()
 	go m.run(ctx)
 
-	a.Store(guestAt(2, "protected", "a", "b", &link.Status{Replication: link.Replication{Epochs: 10, WireBytes: 100}}))
+	a.Store(guestAt(2, "protected", "a", "b", &link.Status{Epochs: 10, WireBytes: 100}))
 	if g, err := m.await(ctx, "protected", protected); err != nil || g.Primary != "a" {
 		t.Fatalf("%+v, %v", g, err)
 	}
 	// The other host knows more; the first one, cut off, goes on telling old news.
-	b.Store(guestAt(3, "solo", "b", "", &link.Status{Replication: link.Replication{Epochs: 5, WireBytes: 50}}))
+	b.Store(guestAt(3, "solo", "b", "", &link.Status{Epochs: 5, WireBytes: 50}))
 	g, err := m.await(ctx, "taken over", func(g *console.Guest) bool { return g.Primary == "b" })
 	if err != nil || g.Term != 3 {
 		t.Fatalf("%+v, %v", g, err)
