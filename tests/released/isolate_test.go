@@ -19,7 +19,7 @@ const (
 )
 
 func rerunArgs(t *testing.T) []string {
-	return []string{"-test.v", "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$", "-test.timeout=" + flag.Lookup("test.timeout").Value.String()}
+	return []string{"-test.v", "-write-fixtures=" + *writeFixtures, "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$", "-test.timeout=" + flag.Lookup("test.timeout").Value.String()}
 }
 
 // inNamespaces reruns the test in its own mount, network and PID namespaces. It returns true in that second run.

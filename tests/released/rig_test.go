@@ -31,8 +31,17 @@ type fixtureRig struct {
 
 // newFixtureRig unpacks the tarball, if one is named. It starts no daemon.
 func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
+	return newRig(t, polluxBinary, func() {
+		if tarball != "" {
+			unpack(t, tarball, fixtureDir)
+		}
+	})
+}
+
+// newRig calls fill when fixtureDir exists.
+func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
 	testbed.Program, testbed.KeeperCommand = "/srv/program", []string{"demo", "keeper"}
-	program := read(t, polluxBinary)
+	program := read(t, binary)
 	network, err := testbed.New(fixtureDir)
 	noError(t, err, os.MkdirAll("/srv", 0o755))
 	noError(t, unix.Mount("tmpfs", "/srv", "tmpfs", 0, "size=4g,mode=755"))
@@ -46,9 +55,7 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 		r.machines[name], err = network.AddMachine(name, byte(i+1), testbed.LAN, testbed.Cluster)
 		noError(t, err)
 	}
-	if tarball != "" {
-		unpack(t, tarball, fixtureDir)
-	}
+	fill()
 	t.Chdir(fixtureDir)
 	t.Cleanup(func() {
 		if logs, _ := filepath.Glob("*/daemon.log"); t.Failed() {

@@ -28,7 +28,11 @@ func noError(t *testing.T, errs ...error) {
 
 // eachFixture runs a subtest for the tarball of each release.
 func eachFixture(t *testing.T, test func(t *testing.T, tarball string)) {
-	tarballs, err := filepath.Glob("testdata/fixtures/*.tar.gz")
+	eachTarball(t, "testdata/fixtures", test)
+}
+
+func eachTarball(t *testing.T, dir string, test func(t *testing.T, tarball string)) {
+	tarballs, err := filepath.Glob(dir + "/*.tar.gz")
 	if len(tarballs) == 0 {
 		t.Fatalf("no fixtures: %v", err)
 	}

@@ -41,12 +41,7 @@ func TestFixtureCluster(t *testing.T) {
 
 func upgradedRig(t *testing.T, tarball string) *fixtureRig {
 	r := newFixtureRig(t, tarball)
-	// An upgrade leaves the Raft log in place. Daemons that notice that it was copied would first wait for each other.
-	place := regexp.MustCompile(`"place":"[^"]*"`)
-	for _, name := range rigMachines {
-		path := name + "/state/raft/start.json"
-		saveFile(t, path, place.ReplaceAll(read(t, path), []byte(`"place":""`)))
-	}
+	forgetRaftLocation(t)
 	// Read-only, as on archive storage. Otherwise the fixture's plan would add a backup once it is due.
 	noError(t, unix.Mount("backups", "backups", "", unix.MS_BIND, ""), unix.Mount("", "backups", "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
 	r.start(t, rigMachines...)
@@ -54,6 +49,15 @@ func upgradedRig(t *testing.T, tarball string) *fixtureRig {
 	r.awaitCluster(t, "s")
 	r.awaitGuest(t, "ledger", "suspended")
 	return r
+}
+
+// An upgrade leaves the Raft log in place. Daemons that notice that it was copied would first wait for each other.
+func forgetRaftLocation(t *testing.T) {
+	place := regexp.MustCompile(`"place":"[^"]*"`)
+	for _, name := range rigMachines {
+		path := name + "/state/raft/start.json"
+		saveFile(t, path, place.ReplaceAll(read(t, path), []byte(`"place":""`)))
+	}
 }
 
 // storedGuest is the part of a guest's status that comes from the Raft log. It stays raw so that a dropped field shows.

@@ -18,7 +18,7 @@ import (
 
 const module = "github.com/pollux-ha/pollux/"
 
-// tree is the packages of cmd/pollux. Their types come from the compiler's export data, which is cached after a build.
+// tree is the packages of cmd/pollux and cluster. Their types come from the compiler's export data, which is cached after a build.
 type tree struct {
 	packages map[string]listed
 	files    *token.FileSet
@@ -31,7 +31,7 @@ type listed struct {
 }
 
 func load(dir string) (*tree, error) {
-	c := exec.Command("go", "list", "-buildvcs=false", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles", "./cmd/pollux")
+	c := exec.Command("go", "list", "-buildvcs=false", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles", "./cmd/pollux", "./cluster/...")
 	c.Dir, c.Stderr = dir, os.Stderr
 	out, err := c.Output()
 	if err != nil {

@@ -25,6 +25,7 @@ func (s *schema) shape(t types.Type, name string) string {
 		name = typeText(n)
 		methods := types.NewMethodSet(types.NewPointer(n))
 		switch {
+		case name == "cluster/link.Status": // its MarshalJSON follows the tags
 		case methods.Lookup(nil, "MarshalText") != nil:
 			return "string"
 		case methods.Lookup(nil, "MarshalJSON") != nil:
@@ -92,3 +93,5 @@ func (s *schema) addFields(object string, outer *types.Struct) {
 		}
 	}
 }
+
+func typeText(t types.Type) string { return strings.ReplaceAll(types.TypeString(t, nil), module, "") }

@@ -13,8 +13,12 @@ import (
 
 // Lists is the public interface of a source tree, except for its commands and flags. Each list is sorted.
 type Lists struct {
-	Routes, Exports []string
-	JSON, Config    []string // see schema
+	Routes       []string
+	JSON, Config []string // see schema
+	// Exports is the export data of each of the public packages.
+	Exports map[string][]byte
+
+	importer types.Importer
 }
 
 // Read lists the public interface of the source tree in dir.
@@ -37,14 +41,16 @@ func Read(dir string) (*Lists, error) {
 	if err != nil {
 		return nil, err
 	}
-	var exports []string
+	exports := map[string][]byte{}
 	documents := newSchema("json")
-	for _, name := range []string{"console", "audit"} {
+	for _, name := range publicPackages {
 		pkg, err := tree.importer.Import(module + name)
 		if err != nil {
 			return nil, err
 		}
-		exports = append(exports, exported(pkg)...)
+		if exports[name], err = exportData(pkg); err != nil {
+			return nil, err
+		}
 		documents.addExported(pkg)
 	}
 	documents.addResponses(server)
@@ -60,7 +66,7 @@ func Read(dir string) (*Lists, error) {
 	}
 	config := newSchema("toml")
 	config.add("@config", "pollux.toml", config.shape(root.Type(), ""))
-	return &Lists{sorted(routes(server)), sorted(exports), sorted(documents.lines), sorted(config.lines)}, nil
+	return &Lists{sorted(routes(server)), sorted(documents.lines), sorted(config.lines), exports, tree.importer}, nil
 }
 
 // routes lists the patterns of the server's endpoints, declared operations and guest settings. A pattern that only appears elsewhere is not served.

@@ -105,10 +105,12 @@ func TestRollingUpgrade(t *testing.T) {
 	rollingUpgrade(t, versions.Before(t))
 }
 
-// The same from release 0.2.0, which raises the cluster's level from 2.
+// The same from older releases, which raises the cluster's level.
 func TestRollingUpgradeRaisesTheLevel(t *testing.T) {
 	t.Parallel()
-	rollingUpgrade(t, versions.Release(t, "0.2.0"))
+	for _, number := range []string{"0.2.0", "0.3.0"} {
+		t.Run(number, func(t *testing.T) { rollingUpgrade(t, versions.Release(t, number)) })
+	}
 }
 
 func rollingUpgrade(t *testing.T, before *versions.Version) {
@@ -300,7 +302,7 @@ func noWayBack(t *testing.T, m *machine, before string) {
 func TestBothVersionsComeToTheSameState(t *testing.T) {
 	t.Parallel()
 	now := versions.Now(t)
-	for _, number := range []string{versions.Released.Number, "0.2.0"} {
+	for _, number := range []string{versions.Released.Number, "0.3.0", "0.2.0"} {
 		t.Run(number, func(t *testing.T) {
 			before := versions.Release(t, number)
 			const seeds, entries = 20, 2000

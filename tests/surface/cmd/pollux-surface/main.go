@@ -57,8 +57,12 @@ func write(r release.Release) error {
 	save := func(file string, lines ...string) error {
 		return os.WriteFile(filepath.Join(dir, file), []byte(strings.Join(lines, "\n")+"\n"), 0o644)
 	}
-	return errors.Join(
+	err = errors.Join(
 		os.MkdirAll(dir, 0o755), save("commands.txt", strings.TrimSpace(string(commands))),
-		save("routes.txt", lists.Routes...), save("exports.txt", lists.Exports...), save("json.txt", lists.JSON...), save("config.txt", lists.Config...),
+		save("routes.txt", lists.Routes...), save("json.txt", lists.JSON...), save("config.txt", lists.Config...),
 	)
+	for name, data := range lists.Exports {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name+".export"), data, 0o644))
+	}
+	return err
 }
