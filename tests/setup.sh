@@ -11,6 +11,7 @@ need() { # need COMMAND PACKAGE
 
 # What an operator has: a browser, and a mail server.
 night() {
+	need redis-cli redis-tools
 	need chromium chromium
 	[ -e /usr/lib/python3/dist-packages/aiosmtpd ] || missing="$missing python3-aiosmtpd"
 }

@@ -17,10 +17,6 @@ import (
 
 // The processes of a real guest open a library image, also in a drill and on a host that was down during the upload.
 func TestImageLibrary(t *testing.T) {
-	needRealKVM(t, "it is too slow when emulated")
-	if os.Getenv("POLLUX_LAB_TEST") == "" {
-		t.Skip("runs in `make release-check`")
-	}
 	if !session(t) {
 		return
 	}

@@ -140,7 +140,6 @@ func TestMirror(t *testing.T) {
 
 // The same in combination with other operations and faults.
 func TestMirrorInTrouble(t *testing.T) {
-	needRealKVM(t, "it takes minutes")
 	if os.Getenv("POLLUX_LAB_TEST") == "" {
 		t.Skip("runs in `make release-check`")
 	}
@@ -149,6 +148,9 @@ func TestMirrorInTrouble(t *testing.T) {
 		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves, "switch": (*mirrored).losesSwitch,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "memory error" {
+				needRealKVM(t, "it reports damaged pages")
+			}
 			if session(t) {
 				m := newMirrored(t, time.Second, append([]string{"--memory", "256M"}, sparseDisks...)...)
 				run(m)

@@ -18,6 +18,8 @@ import (
 const (
 	rootPassword  = "the root of it all"
 	adminPassword = "words for the console"
+	// applianceThink is the pause of a guest's clients between two requests.
+	applianceThink = 3 * time.Second
 	// emulatedKernel is what hosts need in this emulator (README.md). With a part of a core they take longer to find their disks than systemd waits.
 	emulatedKernel = "nohz=off highres=off mitigations=off systemd.default_device_timeout_sec=900 systemd.default_timeout_start_sec=900"
 )
@@ -30,7 +32,7 @@ type site struct {
 
 // newSite also returns the operator's public key and the package to install.
 func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
-	l := New(t, Options{Bare: true, Hosts: []HostOptions{}})
+	l := New(t, Options{Hosts: []HostOptions{}})
 	s = &site{trial: &trial{T: t, l: l, began: time.Now()}, key: filepath.Join(l.Dir, "key")}
 	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
 	public = strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
@@ -116,7 +118,7 @@ func TestAppliance(t *testing.T) {
 	if used := s.here(ctx, "du", spare); !strings.HasPrefix(used, "0\t") {
 		t.Errorf("a disk that nobody has named was written to: %s", used)
 	}
-	clients := call(ctx, s.trial, guestAddress(), nightThink)
+	clients := call(ctx, s.trial, guestAddress(), applianceThink)
 	s.insists(ctx, a, "pollux guest protect ehr")
 	if regexp.MustCompile(`"primary": ?"b"`).MatchString(s.types(ctx, a, "pollux guest status ehr -o json", "")) {
 		a, b = b, a
@@ -275,4 +277,13 @@ func (s *site) inspect(ctx context.Context, a, b, w *server) {
 	has(b, "cat /sys/class/net/br0/address "+ConfigFile, b.mac(1), `replication_address = "`+Replication.Address(b.number).String())
 	has(a, "pollux fence status", "/dev/watchdog")
 	has(w, "od -An -tu1 -j4 /sys/firmware/efi/efivars/SecureBoot-*", "1")
+}
+
+// patientTimeouts are for the end of a configuration that `pollux setup` has written.
+func (l *Lab) patientTimeouts() string {
+	text := "\n[timeouts]\n"
+	for key, d := range timeouts {
+		text += fmt.Sprintf("%s = %q\n", key, 3*l.Long(d))
+	}
+	return text
 }

@@ -105,7 +105,7 @@ func (s *site) failOverBond(ctx context.Context, m *server) {
 	s.types(ctx, m, `pollux guest create ehr --kernel builtin:ledger --memory 32M --cpus 1 --disk size=16M --hosts `+m.name+
 		` --net bridge=lan,mac=`+guestMAC+` --cmdline "ip=`+guestAddress()+`/24"`, "")
 	s.insists(ctx, m, "pollux guest start ehr")
-	clients := call(ctx, s.trial, guestAddress(), nightThink)
+	clients := call(ctx, s.trial, guestAddress(), applianceThink)
 	clients.answers(ctx)
 	clients.judge(ctx) // from here on the guest is idle
 	learned := func(card int) (found bool, err error) {

@@ -6,19 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
-// A bare machine has no Pollux, and what it needs to install packages: Debian's dpkg. The folders of its root that are written to lie on its
-// disk, so that what was installed and configured outlives a power cut.
-
 // barePrograms are those that dpkg and the packages' scripts call, and busybox lacks or has differently.
 var barePrograms = []string{"dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "start-stop-daemon", "ldconfig"}
-
-// bareFolder is where they lie on the disk.
-const bareFolder = "machine"
 
 // bareFiles are on a bare machine's disk, by their path there.
 func bareFiles(ctx context.Context) (map[string]string, error) {
@@ -30,32 +23,19 @@ func bareFiles(ctx context.Context) (map[string]string, error) {
 				return nil, fmt.Errorf("a program for bare machines, which are Debian's: %w", err)
 			}
 		}
-		files[bareFolder+"/usr/bin/"+name] = program
+		files["/usr/bin/"+name] = program
 		libraries, err := parts.Libraries(ctx, "", program)
 		if err != nil {
 			continue // it is a static one
 		}
 		for _, l := range libraries {
-			files[bareFolder+l] = l
+			files[l] = l
 		}
 	}
 	return files, nil
 }
 
-const bareRoot = `set -e
-cd /data/` + bareFolder + `
-mkdir -p usr lib lib64 etc var/lib/dpkg/info var/lib/dpkg/updates var/log var/tmp
-[ -e etc/passwd ] || cp -a /etc/. etc
-touch var/lib/dpkg/status
-for d in usr lib lib64 etc var; do mkdir -p /$d; mount --bind $d /$d; done`
-
-// mountBareRoot gives a bare machine its folders, after each start.
-func mountBareRoot(ctx context.Context, h *Host) error {
-	_, err := h.Exec(ctx, "sh", "-c", bareRoot)
-	return err
-}
-
-// Bare gives a machine that is not emulated a root of its own, like that of a bare host.
+// Bare gives a machine a root of its own, with BusyBox and Debian's dpkg and without Pollux.
 func (m *Machine) Bare(ctx context.Context) error {
 	m.Root = filepath.Join(m.Dir, "root")
 	for _, dir := range []string{"bin", "proc", "sys", "dev", "run", "tmp", "root", "etc", "var/log", "var/tmp", "var/lib/dpkg/info", "var/lib/dpkg/updates"} {
@@ -71,9 +51,9 @@ func (m *Machine) Bare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	files[bareFolder+"/bin/busybox"] = busybox
+	files["/bin/busybox"] = busybox
 	for to, from := range files {
-		to = filepath.Join(m.Root, strings.TrimPrefix(to, bareFolder))
+		to = filepath.Join(m.Root, to)
 		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 			return err
 		}

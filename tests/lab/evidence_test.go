@@ -1,65 +1,37 @@
 package lab
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A guest is switched over as a test, and then outlives its host. The evidence of both leaves in an archive, and is verified and shown here: this machine
 // runs no member, and has got nothing from the cluster but the archive and the keys that were noted before.
 func TestEvidenceOfATakeover(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(8*time.Minute))
-	defer cancel()
-	program, err := Program(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := serve(ctx, t, Options{Pollux: program}, "--hosts", "a,b")
-	a, b := s.l.Host("a"), s.l.Host("b")
-	s.protected(ctx)
-	var keys string
-	s.until(ctx, "the auditor has noted three keys", time.Second, func() (bool, error) {
-		keys, _ = a.Exec(ctx, "pollux", "events", "keys") // which fails until the logs are sealed
-		return len(strings.Fields(keys)) == 3, nil
-	})
-	_, err = a.Exec(ctx, "pollux", "guest", "switchover", "g", "--drill", "quarterly test", "--wait", s.l.Long(2*time.Minute).String())
-	s.must("it is switched over as a test", err)
-	s.protected(ctx)
-	// says waits until the cluster's own page has a text.
-	says := func(text string) {
-		s.until(ctx, "the evidence says: "+text, time.Second, func() (bool, error) {
-			page, err := a.Exec(ctx, "pollux", "evidence", "g")
-			return strings.Contains(page, text), err
-		})
-	}
-	says("from a to b: nothing lost (measured)")
-	s.until(ctx, "a has a copy of what b has recorded of that", time.Second, func() (bool, error) {
-		found, _ := a.Exec(ctx, "grep", "-r", `"role":"survivor"`, StateDir+"/sealed") // which fails while there is none
-		return found != "", nil
-	})
-	s.outlives(ctx, b, a)
-	says("not measured), gap")
-	s.judge(ctx)
+	ctx, program := stepTimeout(t), simulated(t, "v1.2.0")
+	s := newOperator(ctx, t, program)
+	s.protect(ctx, "g")
+	clients := call(ctx, s.trial, guestAddress(), servedThink)
+	s.insists(ctx, "a", "test $(pollux events keys | wc -w) = 3") // once the logs are sealed
+	keys := s.types(ctx, "a", "pollux events keys", "")
+	s.types(ctx, "a", "pollux guest switchover g --drill 'quarterly test'", "")
+	s.insists(ctx, "a", "pollux guest protect g")
+	clients.answers(ctx)
+	s.awaits(ctx, "a", "pollux evidence g", "from a to b: nothing lost (measured)")
+	s.insists(ctx, "a", `grep -rq '"role":"survivor"' /var/lib/pollux/sealed`) // a's copy of b's record
+	s.must("the plug of b is pulled", s.machines["b"].powerCut())
+	clients.answers(ctx)
+	s.awaits(ctx, "a", "pollux evidence g", "not measured), gap")
+	clients.judge(ctx)
 
-	const words, there = "HHS visit 4711", "/tmp/archive"
-	_, err = a.Exec(ctx, "pollux", "events", "export", there, "--for", words)
-	s.must("the archive is made while b is off", err)
-	files, err := a.Exec(ctx, "find", there, "-type", "f")
-	s.must("its files are listed", err)
+	const words = "HHS visit 4711"
+	s.types(ctx, "a", "pollux events export /tmp/archive --for '"+words+"'", "")
 	office := t.TempDir()
-	for _, file := range strings.Fields(files) {
-		here := filepath.Join(office, "archive", strings.TrimPrefix(file, there))
-		if err := os.MkdirAll(filepath.Dir(here), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		s.must("copied: "+file, a.Get(ctx, file, here))
-	}
+	s.must("the archive is here", os.CopyFS(office+"/archive", os.DirFS(s.machines["a"].Root+"/tmp/archive")))
 	s.must("the keys are here", os.WriteFile(filepath.Join(office, "keys"), []byte(keys), 0o600))
 
 	// check has both verifiers judge the archive, and returns the page.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -69,14 +68,6 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 		for to, from := range m {
 			files[to] = from
 		}
-	}
-	if l.options.Bare {
-		bare, err := bareFiles(ctx)
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(files, bare)
-		h.OnBoot(mountBareRoot)
 	}
 	if err := parts.Disk(ctx, o.Name, h.disk(), h.make.DiskFormat(), o.DiskMiB, files); err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", o.Name, err)
@@ -167,10 +158,7 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 			return nil, err
 		}
 	}
-	files := make(map[string]string)
-	if !h.lab.options.Bare {
-		files["/bin/pollux"] = h.lab.options.Pollux
-	}
+	files := map[string]string{"/bin/pollux": h.lab.options.Pollux}
 	if h.lab.options.Firmware {
 		for _, name := range []string{firmware.DefaultCode, firmware.DefaultVars} {
 			files[name] = name

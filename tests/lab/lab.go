@@ -48,8 +48,6 @@ type Options struct {
 	Firmware bool
 	// TPM gives the hosts this machine's swtpm.
 	TPM bool
-	// Bare hosts have no Pollux, and Debian's dpkg to install it with. What is written to their root outlives power cuts.
-	Bare bool
 	// RealTime keeps the clocks of QEMU hosts in step with this machine's, for tests that measure time. Each host then needs a core. Otherwise
 	// the clocks count instructions: on a busy machine the hosts slow down and their clocks fall behind, but nothing times out.
 	RealTime bool
@@ -182,7 +180,7 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 	if l.Dir, err = filepath.Abs(l.Dir); err != nil {
 		return nil, err
 	}
-	if l.options.Pollux == "" && !l.options.Bare {
+	if l.options.Pollux == "" && len(l.options.Hosts) > 0 {
 		if l.options.Pollux, err = Program(ctx); err != nil {
 			return nil, err
 		}

@@ -8,7 +8,6 @@ import (
 	"net/mail"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -29,8 +28,6 @@ const (
 	nightLogin   = "a long night" // the operator's password
 	// mailLimit is for the mail that it is over, too. Where hosts were too busy to answer meanwhile, there are many mails, and their gaps grow.
 	mailLimit = 15 * time.Minute
-	// nightThink is the pause of the guest's clients between two requests. The hosts also have pages to serve, and packages to install.
-	nightThink = 3 * time.Second
 )
 
 // An operator's night: from packages on bare machines to a protected guest; a host loses power, a mail says so, its link leads to what to do, the host
@@ -38,26 +35,16 @@ const (
 // there are pictures of the pages that he sees.
 func TestOperatorsNight(t *testing.T) {
 	Need(t)
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(40*time.Minute))
-	defer cancel()
+	ctx := stepTimeout(t)
 	older, newer := packageOf(t, "v1.2.0"), packageOf(t, "v1.2.1")
-	l := New(t, Options{Bare: true})
-	if err := l.PowerOn(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Client("w").Bare(ctx); err != nil {
-		t.Fatal(err)
-	}
-	n := &night{operator: newOperator(t, l)}
+	n := &night{operator: newOperator(ctx, t, "")}
 	n.install(ctx, older)
-	n.clients = call(ctx, n.trial, guestAddress(), nightThink)
+	n.clients = call(ctx, n.trial, guestAddress(), servedThink)
 	n.wantsMail(ctx)
 	r := n.opens(n.losesAHost(ctx))
 	r.takesTheAlarm()
-	r.rests()
 	n.repairs(ctx)
 	r.orders("a")
-	r.rests()
 	n.gotMail("Cleared: guest ehr is not protected")
 	n.upgrades(ctx, newer)
 	n.reports(ctx)
@@ -73,14 +60,7 @@ func guestAddress() string { return LAN.Address(firstMachine - 2).String() }
 // packageOf makes the package of a version from the working tree.
 func packageOf(t *testing.T, version string) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "pollux")
-	build := exec.Command("go", "build", "-ldflags", "-s -w -X main.version="+version, "-o", program, "./cmd/pollux")
-	build.Dir = "../.."
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", version, err, out)
-	}
-	return parts.File(t, parts.Release(t, build.Dir, program, version, ""), "*.deb")
+	return parts.File(t, parts.Release(t, "../..", simulated(t, version), version, ""), "*.deb")
 }
 
 // gets copies a package to a machine and installs it.
@@ -107,15 +87,7 @@ func (n *night) install(ctx context.Context, deb string) {
 	for _, m := range []string{"a", "b", "w"} {
 		n.gets(ctx, m, deb)
 	}
-	tokens := tokensIn(n.types(ctx, "a", "pollux setup --admit b=host --admit w=witness", ""))
-	n.serve(ctx, "a")
-	n.types(ctx, "w", "pollux setup --name w --witness --token-file -", tokens["w"])
-	n.serve(ctx, "w")
-	n.types(ctx, "b", "pollux setup --token-file -", tokens["b"])
-	n.serve(ctx, "b")
-	n.types(ctx, "a", `pollux guest create ehr --kernel builtin:ledger --memory 32M --cpus 1 --disk size=16M --net bridge=lan --hosts a,b --cmdline "ip=`+guestAddress()+`/24"`, "")
-	n.insists(ctx, "a", "pollux guest start ehr")
-	n.insists(ctx, "a", "pollux guest protect ehr")
+	n.protect(ctx, "ehr")
 	n.Logf("FROM THE FIRST COMMAND TO PROTECTED: %.0f s", time.Since(n.began).Seconds())
 }
 
@@ -164,10 +136,11 @@ func (n *night) gotMail(texts ...string) string {
 func (n *night) losesAHost(ctx context.Context) (link string) {
 	n.Helper()
 	began := n.recorder.Now()
-	n.must("the plug of a is pulled", n.l.Host("a").PowerCut())
+	n.must("the plug of a is pulled", n.machines["a"].powerCut())
 	n.answers(ctx)
 	n.Logf("the clients had no answer for %.1f s", n.recorder.LongestSilence(began, n.recorder.Now()).Duration().Seconds())
-	text := n.gotMail("Pollux: ACT NOW: guest ehr is not protected", "Now: Guest ehr would not survive the loss of host b")
+	// The subject names the first alarm, which may be the cause.
+	text := n.gotMail("Pollux: ACT NOW: ", "guest ehr is not protected", "Now: Guest ehr would not survive the loss of host b")
 	found := regexp.MustCompile(`Page: +(https://\S+)`).FindStringSubmatch(text)
 	if found == nil {
 		n.Fatal("the mail has no link")
@@ -178,7 +151,7 @@ func (n *night) losesAHost(ctx context.Context) (link string) {
 // repairs gives the host its power back.
 func (n *night) repairs(ctx context.Context) {
 	n.Helper()
-	n.must("host a has power again", n.l.Host("a").PowerOn(ctx))
+	n.must("host a has power again", n.machines["a"].powerOn(ctx))
 	n.serve(ctx, "a")
 	n.insists(ctx, "b", "pollux guest protect ehr")
 }

@@ -92,12 +92,6 @@ func (r *reader) takesTheAlarm() {
 	browser.Picture(r, r.tab, r.pictures, "night-manual", false)
 }
 
-// rests leaves the pages. An open one has all members asked each second, for which emulated hosts that also copy a guest have no time.
-func (r *reader) rests() {
-	r.Helper()
-	r.does("leave the pages", chromedp.Navigate("about:blank"))
-}
-
 // orders has him order a switchover, and read the guest's console.
 func (r *reader) orders(to string) {
 	r.Helper()

@@ -3,41 +3,59 @@ package lab
 import (
 	"bytes"
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 )
 
-// operator types commands on machines. The test does for him what machines in use do by themselves: it runs each daemon as its service does.
+// operator types commands on hosts a and b and witness w, which are containers. The test starts each daemon as its service would.
 type operator struct {
 	*trial
-	services map[string]*service
+	machines map[string]*container
+	daemons  map[string]*exec.Cmd
 }
 
-func newOperator(t *testing.T, l *Lab) *operator {
-	return &operator{&trial{T: t, l: l, began: time.Now()}, make(map[string]*service)}
-}
-
-// service is a machine's daemon.
-type service struct {
-	stop func() error // asks it to end
-	over <-chan struct{}
-}
-
-// run runs a command line on a machine of the lab: an emulated host, or one that is a network namespace.
-func (o *operator) run(ctx context.Context, machine, command, stdin string, out, errs io.Writer) error {
-	if h := o.l.host(machine); h != nil {
-		return h.Run(ctx, emulator.Command{Argv: []string{"sh", "-c", command}, Stdin: strings.NewReader(stdin), Stdout: out, Stderr: errs})
+// newOperator powers on three bare machines, and installs a program on them unless it is "".
+func newOperator(ctx context.Context, t *testing.T, program string) *operator {
+	o := &operator{newTrial(ctx, t, New(t, Options{Hosts: []HostOptions{}})), map[string]*container{}, map[string]*exec.Cmd{}}
+	for _, name := range []string{"a", "b", "w"} {
+		c := &container{Machine: o.l.Client(name)}
+		o.machines[name] = c
+		o.must(name+" is installed", errors.Join(c.Bare(ctx), c.addBridge()))
+		if program != "" {
+			o.must("it has Pollux", exec.CommandContext(ctx, "cp", program, c.Root+"/usr/bin/pollux").Run())
+		}
+		o.must("it is on", c.powerOn(ctx))
+		t.Cleanup(func() {
+			c.kill()
+			if log, _ := os.ReadFile(c.Root + daemonLog); t.Failed() {
+				t.Logf("== daemon of %s\n%s", name, end(string(log), 6000))
+			}
+		})
 	}
-	cmd := o.l.Client(machine).Command(ctx, "/bin/sh", "-c", command)
+	return o
+}
+
+// simulated builds the program with the simulated KVM.
+func simulated(t *testing.T, version string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "pollux")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "simkvm", "-ldflags", "-s -w -X main.version="+version, "-o", program, "./cmd/pollux")
+	build.Dir, build.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", version, err, out)
+	}
+	return program
+}
+
+// run runs a command line on a machine.
+func (o *operator) run(ctx context.Context, machine, command, stdin string, out, errs io.Writer) error {
+	cmd := o.machines[machine].shell(ctx, command)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), out, errs
 	return cmd.Run()
 }
@@ -65,72 +83,50 @@ func (o *operator) insists(ctx context.Context, machine, command string) {
 	})
 }
 
-// patientTimeouts are for the end of a configuration that `pollux setup` has written.
-func (l *Lab) patientTimeouts() string {
-	text := "\n[timeouts]\n"
-	for key, d := range timeouts {
-		text += fmt.Sprintf("%s = %q\n", key, 3*l.Long(d))
-	}
-	return text
+// awaits repeats a command until its output contains a text.
+func (o *operator) awaits(ctx context.Context, machine, command, text string) {
+	o.Helper()
+	o.until(ctx, machine+"# "+command+" prints "+text, 300*time.Millisecond, func() (bool, error) {
+		var out bytes.Buffer
+		err := o.run(ctx, machine, command, "", &out, &out)
+		return strings.Contains(out.String(), text), errors.Join(err, errors.New(out.String()))
+	})
 }
 
-// serve starts a machine's daemon, with the patience that emulated machines need, and waits until it has its place in the cluster.
+const (
+	daemonLog = "/var/log/daemon.log"
+	// busyTimeouts let the daemons share this machine with other jobs.
+	busyTimeouts = "\n[timeouts]\nsilence = '3s'\nraft_heartbeat = '2s'\nraft_election = '2s'\nraft_lease = '2s'\npropose = '10s'\n"
+)
+
+// serve starts a machine's daemon, and waits until it has its place in the cluster.
 func (o *operator) serve(ctx context.Context, machine string) {
 	o.Helper()
-	o.must("patience", o.run(ctx, machine, "grep -q '^.timeouts' "+ConfigFile+" || { cat >>"+ConfigFile+"; sync; }", o.l.patientTimeouts(), io.Discard, io.Discard))
-	log, err := os.OpenFile(filepath.Join(o.l.Dir, machine, "daemon.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		o.Fatal(err)
-	}
-	s := &service{}
-	if h := o.l.host(machine); h != nil {
-		p, err := h.Start(emulator.Command{Argv: []string{"sh", "-c", "echo $$ >/run/service; exec pollux daemon"}, Stdout: log, Stderr: log})
-		if err != nil {
-			o.Fatal(err)
-		}
-		s.over = p.Over()
-		s.stop = func() error {
-			_, err := h.Exec(ctx, "sh", "-c", "kill $(cat /run/service)")
-			return err
-		}
-	} else {
-		s.native(o, o.l.Client(machine), log)
-	}
-	o.services[machine] = s
-	err = until(ctx, machine+" is a member", time.Second, func() (bool, error) {
-		var out bytes.Buffer
-		err := o.run(ctx, machine, "pollux status", "", &out, &out)
-		return strings.Contains(out.String(), ": healthy,"), fmt.Errorf("%w: %s", err, &out)
-	})
-	if err != nil {
-		said, _ := os.ReadFile(log.Name())
-		o.Fatalf("%v\n%s", err, end(string(said), 6000))
-	}
-}
-
-// native starts the daemon of a machine that is a network namespace, so that signals reach the daemon itself.
-func (s *service) native(o *operator, m *Machine, log *os.File) {
-	o.Helper()
-	cmd := exec.Command("unshare", "--mount", "/bin/sh", "-c",
-		`mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" pollux daemon`, m.Root)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(os.Environ(), "PATH=/usr/sbin:/usr/bin:/sbin:/bin")
-	o.must("the daemon of "+m.Name+" starts", m.ns.Start(cmd))
-	over := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(over) }()
-	s.over, s.stop = over, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	o.Cleanup(func() { _ = cmd.Process.Kill(); <-over })
+	o.types(ctx, machine, "grep -q '^.timeouts' "+ConfigFile+" || cat >>"+ConfigFile, busyTimeouts)
+	daemon := o.machines[machine].shell(ctx, "echo $$ >/run/service; exec pollux daemon >>"+daemonLog+" 2>&1")
+	o.must("the daemon of "+machine+" starts", daemon.Start())
+	o.daemons[machine] = daemon
+	o.awaits(ctx, machine, "pollux status", ": healthy,")
 }
 
 // restart ends a machine's daemon and starts it again, as the service does when there is a new version.
 func (o *operator) restart(ctx context.Context, machine string) {
 	o.Helper()
-	s := o.services[machine]
-	o.must("the daemon of "+machine+" is told to end", s.stop())
-	select {
-	case <-s.over:
-	case <-ctx.Done():
-		o.Fatalf("the daemon of %s does not end", machine)
-	}
+	o.types(ctx, machine, "kill $(cat /run/service)", "")
+	o.must("the daemon of "+machine+" ends", o.daemons[machine].Wait())
 	o.serve(ctx, machine)
+}
+
+// protect creates the cluster and a protected ledger guest.
+func (o *operator) protect(ctx context.Context, guest string) {
+	o.Helper()
+	tokens := tokensIn(o.types(ctx, "a", "pollux setup --admit b=host --admit w=witness", ""))
+	o.serve(ctx, "a")
+	o.types(ctx, "w", "pollux setup --name w --witness --token-file -", tokens["w"])
+	o.serve(ctx, "w")
+	o.types(ctx, "b", "pollux setup --token-file -", tokens["b"])
+	o.serve(ctx, "b")
+	o.types(ctx, "a", `pollux guest create `+guest+` --kernel builtin:ledger --memory 32M --cpus 1 --disk size=16M --net bridge=lan --hosts a,b --cmdline "ip=`+guestAddress()+`/24"`, "")
+	o.insists(ctx, "a", "pollux guest start "+guest)
+	o.insists(ctx, "a", "pollux guest protect "+guest)
 }

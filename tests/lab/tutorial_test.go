@@ -1,7 +1,7 @@
 package lab
 
 import (
-	"context"
+	"cmp"
 	"maps"
 	"os"
 	"regexp"
@@ -12,11 +12,13 @@ import (
 )
 
 // step is a command of the tutorial, on one of its machines. Without a command somebody pulls the machine's plug.
-type step struct{ machine, command string }
+type step struct{ machine, command, prints string }
 
 var (
 	onMachine = regexp.MustCompile(`^On machine \*([a-z])\*:$`)
 	pullPlug  = regexp.MustCompile(`Pull the plug of \*([a-z])\*`)
+	// redisCLI is a command for the client machine, and what the page says that it prints.
+	redisCLI = regexp.MustCompile("`(redis-cli [^`]+)`(?: prints `([^`]+)`)?")
 )
 
 // tutorial reads the steps, in their order. A command is for the machine that was named last.
@@ -27,7 +29,7 @@ func tutorial(t *testing.T) (steps []step) {
 		t.Fatal(err)
 	}
 	machine := ""
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(strings.ReplaceAll(string(page), "10.0.0.50", guestAddress())) {
 		line = strings.TrimRight(line, "\n")
 		if m := onMachine.FindStringSubmatch(line); m != nil {
 			machine = m[1]
@@ -36,7 +38,10 @@ func tutorial(t *testing.T) (steps []step) {
 			steps = append(steps, step{machine: m[1]})
 		}
 		if command, ok := strings.CutPrefix(line, "    "); ok {
-			steps = append(steps, step{machine, command})
+			steps = append(steps, step{machine: machine, command: command})
+		}
+		if m := redisCLI.FindStringSubmatch(line); m != nil {
+			steps = append(steps, step{"client", m[1], m[2]})
 		}
 	}
 	return steps
@@ -46,27 +51,26 @@ func tutorial(t *testing.T) (steps []step) {
 // daemon where systemd would, and it pastes each token where the reader does.
 func TestTutorial(t *testing.T) {
 	steps := tutorial(t)
-	if len(steps) < 12 || !slices.Contains(steps, step{machine: "a"}) {
-		t.Fatalf("the tutorial lacks steps, or its power cut: %v", steps)
+	cut := slices.Index(steps, step{machine: "a"})
+	if len(steps) < 12 || cut < 0 || !slices.ContainsFunc(steps[cut:], func(s step) bool { return s.prints != "" }) {
+		t.Fatalf("the tutorial lacks steps, its power cut, or a read after it: %v", steps)
 	}
-	l := New(t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b"}, {Name: "w", MemoryMiB: 512}}})
-	ctx, cancel := context.WithTimeout(t.Context(), l.Long(20*time.Minute))
-	defer cancel()
-	for _, h := range l.Hosts() { // one after the other: three that start at once are too much for a busy machine
-		if err := h.PowerOn(ctx); err != nil {
-			t.Fatal(err)
-		}
-		// The root is in memory, which has no room for guests' disks, and the emulated disk is too slow for anything else.
-		if _, err := h.Exec(ctx, "sh", "-c", "mkdir -p /data/guests /var/lib/pollux/guests && mount --bind /data/guests /var/lib/pollux/guests"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	tokens := map[string]string{}
-	o := newOperator(t, l)
+	Need(t)
+	ctx := stepTimeout(t)
+	o, tokens := newOperator(ctx, t, simulated(t, "v1.2.0")), map[string]string{}
 	for _, s := range steps {
 		if s.command == "" {
-			if err := l.Host(s.machine).PowerCut(); err != nil {
-				t.Fatal(err)
+			o.must("the plug is pulled", o.machines[s.machine].powerCut())
+			continue
+		}
+		if s.machine == "client" {
+			var out []byte
+			o.until(ctx, s.command, time.Second, func() (done bool, err error) { // this test's failover takes longer than ARP waits
+				out, err = o.l.Client("client").Command(ctx, strings.Fields(s.command)...).Output()
+				return err == nil, err
+			})
+			if want := cmp.Or(s.prints, "OK"); string(out) != want+"\n" {
+				t.Fatalf("%s prints %q, want %q", s.command, out, want)
 			}
 			continue
 		}

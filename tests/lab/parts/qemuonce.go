@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"golang.org/x/sys/cpu"
 )
 
 // injectOnce is a QEMU whose guests get each interrupt of a hypervisor's once. Where VMRUN injects one, QEMU (10.0, and as of its
@@ -16,9 +18,9 @@ import (
 // exit from the nested guest, as it does for a timer of a machine whose clock counts instructions, that one is delivered too, though
 // interrupts be off: the guest's kernel is in the interrupt's handler and waits for a lock that it holds. Here nothing is noted.
 //
-// It also has the patch of acceptBusyTSS. One in which neither is found is taken as it is. What the program comes with is linked to its copy, which looks for it there.
+// It also has the patches of acceptBusyTSS and nativeCRC. One in which none applies is taken as it is. What the program comes with is linked to its copy, which looks for it there.
 func injectOnce(program string) (string, error) {
-	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-patched")
+	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-patched-3") // the number of patches
 	to := filepath.Join(own, "usr/bin", filepath.Base(program))
 	err := Once(own+".lock", func() error {
 		if modified(to).Equal(modified(program)) {
@@ -28,7 +30,7 @@ func injectOnce(program string) (string, error) {
 		if err != nil {
 			return err
 		}
-		if injection, tss := forgetInjected(code), acceptBusyTSS(code); !injection && !tss {
+		if injection, tss, crc := forgetInjected(code), acceptBusyTSS(code), nativeCRC(code); !injection && !tss && !crc {
 			to = program
 			return nil
 		}
@@ -82,6 +84,26 @@ func acceptBusyTSS(program []byte) bool {
 		code[at+2] = 0x0d
 	}
 	return at >= 0
+}
+
+// nativeCRC makes QEMU's helper_crc32(crc, data, bits) use this machine's CRC32 instruction. QEMU loops over single bits, which
+// dominates the profile of a replica's host.
+func nativeCRC(program []byte) bool {
+	native := []byte{
+		0xf3, 0x0f, 0x1e, 0xfa, // endbr64
+		0x89, 0xf8, // mov %edi,%eax
+		0xf2, 0x40, 0x0f, 0x38, 0xf0, 0xc6, // 1: crc32 %sil,%eax
+		0x48, 0xc1, 0xee, 0x08, // shr $8,%rsi
+		0x83, 0xea, 0x08, // sub $8,%edx
+		0x7f, 0xf1, // jg 1b
+		0xc3, // ret
+	}
+	code, _ := exportedFunction(program, "helper_crc32")
+	if !cpu.X86.HasSSE42 || len(code) < len(native) {
+		return false
+	}
+	copy(code, native)
+	return true
 }
 
 // exportedFunction returns the part of an ELF program that is this function, and its address. Both are zero if there is none.

@@ -1,14 +1,18 @@
 package scenario
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
 	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
@@ -31,7 +35,7 @@ func (s *stage) agree() {
 		for _, what := range held {
 			var sums [2][]byte
 			for i, h := range s.lab.Hosts() {
-				if sums[i], err = s.pages(ctx, h, what, pids[h.Name]); err != nil {
+				if sums[i], err = s.pages(ctx, h, what, pids[h.Name], nil); err != nil {
 					return err
 				}
 			}
@@ -64,24 +68,20 @@ func (s *stage) alike() {
 			if err != nil {
 				return err
 			}
-			var sums [3][]byte
-			for i, h := range []*lab.Host{primary, replica, primary} {
-				if sums[i], err = s.pages(ctx, h, what, pids[h.Name]); err != nil {
-					return err
-				}
-			}
-			changing, err := differences(sums[0], sums[2])
-			if err != nil {
+			before, errBefore := s.pages(ctx, primary, what, pids[primary.Name], differ)
+			copied, errCopied := s.pages(ctx, replica, what, pids[replica.Name], differ)
+			now, err := differences(before, copied)
+			if err = errors.Join(errBefore, errCopied, err); err != nil || len(now) == 0 {
 				return err
 			}
-			now, err := differences(sums[0], sums[1])
-			if err != nil {
+			after, errAfter := s.pages(ctx, primary, what, pids[primary.Name], now)
+			changing, err := differences(before, after)
+			if err = errors.Join(errAfter, err); err != nil {
 				return err
 			}
 			now = slices.DeleteFunc(now, func(page int) bool {
 				_, changes := slices.BinarySearch(changing, page)
-				_, before := slices.BinarySearch(differ, page)
-				return changes || len(differ) > 0 && !before
+				return changes
 			})
 			if differ = now; len(differ) > 0 {
 				return fmt.Errorf("%s on %s differs in %s", what, replica.Name, some(differ))
@@ -122,7 +122,8 @@ func (s *stage) copies(ctx context.Context) (map[string]int, error) {
 }
 
 // pages returns the digests of the guest's memory, as the process holds it, or of its disk: 8 bytes for each page.
-func (s *stage) pages(ctx context.Context, h *lab.Host, what string, pid int) ([]byte, error) {
+// If only is not empty, all other digests are 0.
+func (s *stage) pages(ctx context.Context, h *lab.Host, what string, pid int, only []int) ([]byte, error) {
 	file := lab.StateDir + "/guests/" + guestName + "/disk0.raw"
 	if what == "memory" {
 		// The one that the process calls guest RAM.
@@ -136,7 +137,11 @@ func (s *stage) pages(ctx context.Context, h *lab.Host, what string, pid int) ([
 		}
 		file = files[0]
 	}
-	if _, err := h.Exec(ctx, "inside", "pages", file, "/tmp/pages"); err != nil {
+	selection, err := json.Marshal(only)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Run(ctx, emulator.Command{Argv: []string{"inside", "pages", file, "/tmp/pages"}, Stdin: bytes.NewReader(selection), Stderr: s.Output()}); err != nil {
 		return nil, err
 	}
 	local := filepath.Join(h.Dir, "pages")

@@ -7,7 +7,7 @@
 //
 // On the hosts it looks at what they hold of a guest:
 //
-//	inside pages FILE OUT         writes a digest of each page of a file
+//	inside pages FILE OUT         writes a digest of each page of a file, or of those in the JSON array on standard input
 package main
 
 import (
@@ -44,7 +44,7 @@ func run(args []string) error {
 		return serve(args[1], w.answer)
 	}
 	if len(args) == 3 && args[0] == "pages" {
-		return writePages(args[1], args[2])
+		return writePages(args[1], args[2], os.Stdin)
 	}
 	return fmt.Errorf("what is %q?", args)
 }
