@@ -3,6 +3,7 @@ package released
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -133,8 +134,8 @@ func (r *fixtureRig) checkRestorePoints(t *testing.T) {
 	// A cluster that never had the guest rebuilds the list from the directory.
 	r.pollux(t, "s", "guest restore-points ledger --scan %s/backups", fixtureDir)
 	lists("s", restorepoint.Backup, 3)
-	if written, _ := filepath.Glob("backups/*/.pollux-verified"); len(written) > 0 {
-		t.Errorf("the backups are not read-only: %q", written)
+	if err := unix.Access("backups", unix.W_OK); !errors.Is(err, unix.EROFS) {
+		t.Errorf("the backups are not read-only: %v", err)
 	}
 }
 
