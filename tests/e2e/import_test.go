@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,7 +71,13 @@ func TestImportIsSandboxed(t *testing.T) {
 	<-mount.Over()
 	request.Guest = "second"
 	_, err = a.Client().ImportImage(ctx, "disk.qcow2", request)
-	if want := "user 1899999999, groups 1899999999, 4194304 KiB, reads QFI, can:."; !strings.Contains(fmt.Sprint(err), want) {
-		t.Errorf("got %v, want %q", err, want)
+	l.must(err)
+	var task console.Task
+	l.await("the end of the import", func() bool {
+		all, err := a.Client().Tasks(ctx, console.TasksQuery{})
+		return err == nil && slices.ContainsFunc(all.Tasks, func(k console.Task) bool { task = k; return k.Guest == "second" && !k.Ended.IsZero() })
+	})
+	if want := "user 1899999999, groups 1899999999, 4194304 KiB, reads QFI, can:."; !strings.Contains(task.Detail, want) {
+		t.Errorf("got %+v, want %q", task, want)
 	}
 }
