@@ -15,7 +15,7 @@ import (
 
 // A host that is fit is called so, and a fault of each kind is named, and nothing else.
 func TestQualify(t *testing.T) {
-	l := New(t, Options{Hosts: []HostOptions{{Name: "a"}}})
+	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a"}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	if err := l.PowerOn(ctx); err != nil {

@@ -21,7 +21,7 @@ func TestQualifyAPair(t *testing.T) {
 	Need(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	l := New(t, Options{Hosts: []HostOptions{{Name: "a", Processor: AMD}, {Name: "b", Processor: Milan}}})
+	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a", Processor: AMD}, {Name: "b", Processor: Milan}}})
 	c, err := l.Cluster(ctx)
 	if err != nil {
 		t.Fatal(err)
