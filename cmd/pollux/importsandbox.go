@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,7 +20,7 @@ import (
 
 // sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
 func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
-	const imageDir, driverFile = "/input/image/", "/input/drivers.iso"
+	const imageDir, driverFile = "/.pollux-image/", "/.pollux-drivers.iso" // unlike any path that an image refers to
 	back := strings.NewReplacer(imageDir, "", driverFile, job.Options.VirtioWin, sandbox.OutputDir, job.Target)
 	job.File = imageDir + filepath.Base(job.File)
 	if job.DriverFile != "" {
@@ -49,16 +50,26 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 	if job.Target != "" {
 		run.Output = job.Target + ".untrusted"
 	}
-	err = sandbox.Reexec(ctx, run)
-	switch {
-	case errors.As(err, new(*sandbox.Failure)):
-		return fmt.Errorf("%w. An import may use %d GiB of memory; `pollux guest import` has no such limit", err, sandbox.JobMemory>>30)
-	case err != nil:
-		return fmt.Errorf("%w. If you trust the image, use `pollux guest import`, which needs no sandbox", err)
-	case job.Target == "":
+	if err := sandbox.Reexec(ctx, run); err != nil {
+		return cmp.Or(context.Cause(ctx), explainSandbox(err))
+	}
+	if job.Target == "" {
 		return nil
 	}
 	return collectDisks(run.Output, job.Target)
+}
+
+func explainSandbox(err error) error {
+	failure, ran := errors.AsType[*sandbox.Failure](err)
+	switch {
+	case !ran:
+		return fmt.Errorf("%w. Run the daemon as root with all capabilities or, if you trust the image, use `pollux guest import`", err)
+	case failure.Code < 0:
+		return errors.New("the importer was killed: check the kernel log for a lack of memory, and import again")
+	case strings.Contains(failure.Complaint, "memory"):
+		return fmt.Errorf("the import needs more than %d GiB of memory: if you trust the image, use `pollux guest import`", sandbox.JobMemory>>30)
+	}
+	return err
 }
 
 // collectDisks moves the disks, and nothing else, to a directory that the sandbox has never had.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/judge/images"
 )
 
 func TestCollectDisksTakesOnlyPlainDisks(t *testing.T) {
@@ -27,5 +29,13 @@ func TestCollectDisksTakesOnlyPlainDisks(t *testing.T) {
 		} else if info, _ := os.Lstat(target + "/disk1.raw"); err != nil || len(taken) != 1 || info.Mode() != 0o600 {
 			t.Errorf("took %v, %+v: %v", taken, info, err)
 		}
+	}
+}
+
+func TestSandboxPathsSpareTheImagesOwn(t *testing.T) {
+	inside, back := sandboxPaths(images.ImportJob{File: "/library/a.qcow2"})
+	const rest = " needs /input/image/output-qemu/base.qcow2"
+	if got := back.Replace(inside.File + rest); got != "a.qcow2"+rest {
+		t.Error(got)
 	}
 }

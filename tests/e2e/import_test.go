@@ -21,9 +21,9 @@ import (
 const probingQEMU = `#!/bin/bash
 can=
 for f in %s /proc/1/root; do [ -e $f ] && can+=" see $f"; done
-for f in /input/image/* /usr/bin /self/pollux /; do [ -w $f ] && can+=" write $f"; done
+for f in /.pollux-image/* /usr/bin /self/pollux /; do [ -w $f ] && can+=" write $f"; done
 (: </dev/tcp/%s) 2>/dev/null && can+=" connect"
-echo "user $(id -u), groups $(id -G), $(ulimit -d) KiB, reads $(head -c 3 /input/image/*), can:$can." >&2
+echo "user $(id -u), groups $(id -G), $(ulimit -d) KiB, reads $(head -c 3 /.pollux-image/*), can:$can." >&2
 exit 1
 `
 

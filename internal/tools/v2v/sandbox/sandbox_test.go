@@ -98,3 +98,18 @@ func TestAProgramIsEnded(t *testing.T) {
 		t.Errorf("a program that is missing: %v", err)
 	}
 }
+
+// The test's binary is the job.
+func TestJobHasAMemoryLimit(t *testing.T) {
+	if Inside() {
+		fmt.Print(len(make([]byte, JobMemory/4)))
+		fmt.Print(len(make([]byte, JobMemory)))
+		return
+	}
+	open(t)
+	var out strings.Builder
+	err := Reexec(t.Context(), Job{Args: []string{"-test.run=" + t.Name()}, Stdout: &out})
+	if f, ok := errors.AsType[*Failure](err); !ok || !strings.Contains(f.Complaint, "memory") || out.String() != fmt.Sprint(JobMemory/4) {
+		t.Errorf("allocated %q: %v", &out, err)
+	}
+}
