@@ -71,6 +71,7 @@ test)
 	need ld binutils
 	need iasl acpica-tools
 	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
+	[ -e /usr/share/seabios/bios-256k.bin ] || missing="$missing seabios"
 	need age age
 	need swtpm swtpm
 	need mkfs.xfs xfsprogs
