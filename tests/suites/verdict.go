@@ -18,8 +18,8 @@ const (
 )
 
 var (
-	// fatal matches what is never retried, wherever it appears: also in the log of a daemon.
-	fatal = regexp.MustCompile(`DATA RACE|race detected|\bpanic: |panic serving|fatal error: |Kernel panic|writes lost +[1-9]|lost_acknowledged_writes": ?[1-9]`)
+	// fatal matches what is never retried, wherever it appears: also in the log of a daemon. "/panic: " ends a subtest's name.
+	fatal = regexp.MustCompile(`DATA RACE|race detected|(?:^|[^/\w])panic: |panic serving|fatal error: |Kernel panic|writes lost +[1-9]|lost_acknowledged_writes": ?[1-9]`)
 	// failure matches the first line of a test's message, and the errors of the campaign, the demo and the lab.
 	failure = regexp.MustCompile(`(?m)^\s+(\w+\.go):(\d+): (.*)|(?:FAILED|FOUND|STOPPED EARLY|^pollux-campaign): (.*)|^(?:pollux|lab): (.*deadline exceeded)|"error": "(.*deadline exceeded)`)
 	timeout = regexp.MustCompile(`deadline exceeded|timed out|i/o timeout|gave up waiting|not within|in vain|no progress`)

@@ -18,6 +18,8 @@ func TestOnlyTimeoutsAreRetried(t *testing.T) {
 		"a wait":                      {"    a_test.go:1: started\n" + wait + "--- FAIL: TestA\n", timedOut},
 		"a wait in a session":         {"    a_test.go:3: \n    " + wait + "    a_test.go:3: the session ended with 1\n", timedOut},
 		"a wait after lab steps":      {"    a_test.go:2:    3.5 s  it is started\n" + wait, timedOut},
+		"a wait after a skipped test": {"skipped: vmm TestDeadGuests/panic: needs /dev/kvm\n" + wait, timedOut},
+		"a panic, then a wait":        {"panic: nil map\n" + wait, failed},
 		"go test -timeout":            {"panic: test timed out after 1m0s\n", timedOut},
 		"a wait of the campaign":      {"3: power: FAILED: after the repair: context deadline exceeded\n", timedOut},
 		"a wait of the demo":          {"  acknowledged writes lost   0\n  STOPPED EARLY: gave up waiting\n", timedOut},
