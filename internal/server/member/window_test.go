@@ -26,8 +26,9 @@ func TestMaintenanceAtATime(t *testing.T) {
 	ctx := t.Context()
 	alone := spec()
 	alone.Hosts = []string{"a"}
-	w.make("g", spec(), protectedBy("a", "b"))
-	w.make("alone", alone, func(g *console.Guest) bool { return g.Mode == pact.Solo })
+	// Through b, which judges the plan by its own copy of the state.
+	b.make("g", spec(), protectedBy("a", "b"))
+	b.make("alone", alone, func(g *console.Guest) bool { return g.Mode == pact.Solo })
 	// soon gives an order with an end that is as near as a busy machine lets it be.
 	soon := func(give func(until time.Time) error) {
 		t.Helper()
