@@ -66,7 +66,7 @@ func explainSandbox(err error) error {
 		return fmt.Errorf("%w. Run the daemon as root with all capabilities or, if you trust the image, use `pollux guest import`", err)
 	case failure.Code < 0:
 		return errors.New("the importer was killed: check the kernel log for a lack of memory, and import again")
-	case strings.Contains(failure.Complaint, "memory"):
+	case strings.Contains(failure.Complaint, "out of memory"), strings.Contains(failure.Complaint, "allocate memory"):
 		return fmt.Errorf("the import needs more than %d GiB of memory: if you trust the image, use `pollux guest import`", sandbox.JobMemory>>30)
 	}
 	return err
