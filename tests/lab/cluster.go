@@ -42,6 +42,9 @@ var countedTimeouts = map[string]time.Duration{
 
 // timeout returns a value of the daemons' [timeouts].
 func (l *Lab) timeout(key string) time.Duration {
+	if key == "silence" && l.options.Silence != 0 {
+		return l.options.Silence
+	}
 	if l.counted() {
 		return countedTimeouts[key]
 	}
@@ -169,7 +172,7 @@ func until(ctx context.Context, what string, every time.Duration, ask func() (bo
 		select {
 		case <-time.After(max(every, min(time.Since(began)/10, 3*time.Second))):
 		case <-ctx.Done():
-			return fmt.Errorf("waited %.0f s in vain until: %s: %w (last: %w)", time.Since(began).Seconds(), what, ctx.Err(), err)
+			return fmt.Errorf("waited %.0f s in vain until: %s: %w", time.Since(began).Seconds(), what, errors.Join(ctx.Err(), err))
 		}
 	}
 }

@@ -51,6 +51,8 @@ type Options struct {
 	// RealTime keeps the clocks of QEMU hosts in step with this machine's, for tests that measure time. Each host then needs a core. Otherwise
 	// the clocks count instructions: on a busy machine the hosts slow down and their clocks fall behind, but nothing times out.
 	RealTime bool
+	// Silence overrides the lab's timeouts.silence.
+	Silence time.Duration
 	// Settings are further keys of the hosts' pollux.toml.
 	Settings map[string]any
 	// Pages has every member serve the console, at Cluster.Pages and Host.Pages.

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
-// loneMemoryMiB is a lone host's. The emulator takes what is used of it.
+// loneMemoryMiB is a lone host's. The emulator takes what is used of it. Files are in memory too, and may fill half of it.
 const loneMemoryMiB = 3072
 
 // Lone switches on a host that is alone, without networks and disk, with these files in it (path there: file of this
@@ -37,8 +37,9 @@ func LoneCounted(ctx context.Context, files map[string]string, logf func(format 
 }
 
 // LoneBatch is Lone with emulator.Spec.Counted and Batch, for tests that must not time out on a slow machine.
+// It has memory for the journals of a whole cluster.
 func LoneBatch(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
-	return lone(ctx, parts.Host{Files: files}, emulator.Spec{Counted: true, Batch: true}, logf, use)
+	return lone(ctx, parts.Host{Files: files}, emulator.Spec{Counted: true, Batch: true, MemoryMiB: 2 * loneMemoryMiB}, logf, use)
 }
 
 // LoneSlow is LoneBatch with 4 ns for each instruction, for tests with long timeouts. While they wait, a busy guest costs a quarter as much.

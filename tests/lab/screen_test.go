@@ -101,7 +101,8 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
 	medium := installerMedium(ctx, t, "gtk", installerMenu, installerTells)
-	s := try(ctx, t, Options{Firmware: true, MemoryMiB: 2048, Data: map[string]string{"medium.iso": medium}, Pages: true})
+	// Unconfirmed keystrokes expire after 20 s, so the failover must be quicker.
+	s := try(ctx, t, Options{Silence: 5 * time.Second, Firmware: true, MemoryMiB: 2048, Data: map[string]string{"medium.iso": medium}, Pages: true})
 	a, b := s.l.Host("a"), s.l.Host("b")
 	s.must("the guest is created", s.c.Create(ctx, "g", "--firmware", "uefi", "--screen", "--memory", "1G", "--disk", "size=64M", "--net", "bridge=lan", "--cdrom", "/data/medium.iso", "--cdrom-bus", "sata"))
 	_, err := s.c.watcher.AddUser(ctx, console.AddUserRequest{Name: "ada", Role: "operator", Password: nightLogin})

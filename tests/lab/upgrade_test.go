@@ -28,11 +28,11 @@ func TestUpgradeStockGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	initrd := filepath.Join(t.TempDir(), "guest.cpio")
-	if err := parts.WriteGuest(t.Context(), kernel, initrd, "./tests/lab/probe"); err != nil {
+	if err := parts.WriteGuest(t.Context(), kernel, initrd, "./tests/lab/probe", "10"); err != nil {
 		t.Fatal(err)
 	}
 	upgradeWith(t, map[string]string{"/guest/vmlinuz": kernel.Image, "/guest/initrd": initrd},
-		"--order", "replicas", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", parts.GuestCmdline)
+		"--order", "replicas", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot)
 }
 
 func upgrade(t *testing.T, order string) { upgradeWith(t, map[string]string{}, "--order", order) }
