@@ -6,9 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 // reading is what the guest's program says; see inside/clock.go.
@@ -36,9 +41,28 @@ type clock struct {
 	err     error
 }
 
+// buildClockOnly is build for the image clockOnly.
+func (s *stage) buildClockOnly() {
+	s.Helper()
+	ctx, o, initrd := s.Context(), s.options, filepath.Join(s.TempDir(), "initrd")
+	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	s.must("the kernel is downloaded", err)
+	s.must("the initial RAM disk is written", parts.WriteGuest(ctx, kernel, initrd, "./tests/lab/scenario/inside", "clock", "0.0.0.0:"+clockPort))
+	s.open(lab.Options{RealTime: o.realTime, Data: map[string]string{"images/vmlinuz": kernel.Image, "images/initrd": initrd}})
+	s.must("the guest is created", s.cluster.Create(ctx, guestName, "--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--net", "bridge=lan",
+		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot))
+	b := s.lab.Host("b")
+	s.must("host b is off while the guest boots", b.PowerOff(ctx))
+	s.startGuest()
+	s.must("host b is on again", b.PowerOn(ctx))
+	s.protected()
+}
+
 func (s *stage) startClock() *clock {
 	s.Helper()
-	s.inBackground("clock", "inside clock 0.0.0.0:"+clockPort)
+	if s.options.image != clockOnly {
+		s.inBackground("clock", "inside clock 0.0.0.0:"+clockPort)
+	}
 	c := &clock{s: s}
 	go c.ask(s.dial(clockPort))
 	return c
@@ -126,9 +150,10 @@ func (c *clock) timely(samples []sample, moment time.Time) {
 // A program in the guest that looks at the clock all the time sees no step back and no jump beyond the real outage, over
 // a takeover and a switchover.
 func TestGuestTime(t *testing.T) {
-	for _, cpus := range []int{2, 1} { // TestSuspend reuses the last stage
+	for _, cpus := range []int{2, 1} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) {
-			s := newStage(t, options{cpus: cpus, realTime: true})
+			s := newStage(t, options{image: clockOnly, memory: 128, cpus: cpus, realTime: true})
+			s.spent = true
 			c := s.startClock()
 			c.more(40)
 			moment := time.Now()

@@ -36,6 +36,8 @@ const (
 	orthanc  = "orthanc"
 	// minimalPostgres has no systemd and no SSH server, and a quarter of the data.
 	minimalPostgres = "minimal-postgres"
+	// clockOnly is a stock kernel that runs nothing but `inside clock`. A full Debian with two vCPUs overwhelms a real-time host on a slow machine.
+	clockOnly = "clock"
 )
 
 // patience bounds a step that nobody waits for without end.
@@ -141,6 +143,8 @@ func newStage(t *testing.T, o options) *stage {
 		s.again()
 	case o.image == minimalPostgres:
 		s.buildMinimal()
+	case o.image == clockOnly:
+		s.buildClockOnly()
 	default:
 		s.build()
 	}
@@ -267,7 +271,7 @@ func (s *stage) startGuest() {
 	s.address = ip.String()
 	if s.options.upkeep || s.options.image == minimalPostgres {
 		s.databaseUp()
-	} else {
+	} else if s.options.image != clockOnly {
 		s.login()
 	}
 }
