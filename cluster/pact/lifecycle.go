@@ -118,6 +118,7 @@ func setCPU(a *Assignment, cmd Command) string {
 // start is the cold start: from a disk that is proven to be the current one, or on an operator's order.
 func start(a *Assignment, cmd Command, floor Term) string {
 	by := cmd.By
+	withoutMirror := cmd.WithoutMirror && a.CanStartWithoutMirror(by.Host) && proves(a, by.Host, cmd.MarkerTerm) == ""
 	switch {
 	case by.Host == "" || by.Incarnation == 0:
 		return "it does not name the process that is to run the guest"
@@ -127,7 +128,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 		return fmt.Sprintf("%v is not a new process; a cold start needs one", by)
 	case a.Runs() && !a.IsGone(a.Primary):
 		return fmt.Sprintf("the primary %v may still run the guest; its host, or an operator for it, must say first that it is gone", a.Primary)
-	case a.Mode == Protected && !a.IsGone(a.Replica):
+	case a.Mode == Protected && !a.IsGone(a.Replica) && !withoutMirror:
 		return fmt.Sprintf("the replica %v may still hold the guest's memory and is to take over; its host, or an operator for it, must say first that it is gone", a.Replica)
 	case a.Suspended.Stands() || cmd.Resume:
 		return resume(a, cmd)

@@ -1,6 +1,38 @@
 package pact
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+const (
+	// DefaultRestartDelay applies to a Spec without RestartDelayMS.
+	DefaultRestartDelay = 10 * time.Second
+	// MirrorPrecedence is how long the host of an exited primary leaves the restart to the mirror, which also has the unflushed writes.
+	MirrorPrecedence = 10 * time.Second
+
+	minRestartDelayMS = 1000
+	maxRestartDelayMS = 24 * 60 * 60 * 1000
+)
+
+// RestartDelay is how long a mirror waits for a silent primary.
+func (s Spec) RestartDelay() time.Duration {
+	return cmp.Or(time.Duration(s.RestartDelayMS)*time.Millisecond, DefaultRestartDelay)
+}
+
+func checkRestartDelay(ms uint32) error {
+	if ms != 0 && (ms < minRestartDelayMS || ms > maxRestartDelayMS) {
+		return fmt.Errorf("restart_delay_ms = %d: between %d and %d, or 0 for the default", ms, minRestartDelayMS, maxRestartDelayMS)
+	}
+	return nil
+}
+
+// CanStartWithoutMirror reports whether a host may boot the guest although the mirror may still be alive. The exited primary's disks have
+// every flushed write, a mirror has no memory to lose, and Raft orders the Start against its Promote.
+func (a Assignment) CanStartWithoutMirror(host string) bool {
+	return a.Mirrored && a.Primary.Host == host && a.IsGone(a.Primary)
+}
 
 // FaultTolerant reports that a failover would keep the guest's memory and connections.
 func (a Assignment) FaultTolerant() bool { return a.Mode == Protected && !a.Mirrored }

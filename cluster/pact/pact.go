@@ -148,6 +148,8 @@ type Spec struct {
 	DropReplicaMS uint32 `json:"drop_replica_ms,omitempty"`
 	// MirrorAfterMS is the alternative to DropReplicaMS: after that time the guest falls back to a mirror for a while.
 	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty" level:"4"`
+	// RestartDelayMS is how long a mirror waits for a silent primary before it restarts the guest, in milliseconds. 0: DefaultRestartDelay.
+	RestartDelayMS uint32 `json:"restart_delay_ms,omitempty" level:"5"`
 	// Mode is how it is replicated. Empty is Checkpoints.
 	Mode OutputMode `json:"mode,omitempty" level:"3"`
 	// StopMS is how long the guest may take from its power button until it is stopped by force, in milliseconds. 0: as long as its
@@ -309,6 +311,9 @@ const (
 	ProtectMemory Kind = "protect-memory" // clears it. By = the primary, Epoch = an acknowledged one with complete memory
 )
 
+// SetRestartDelay sets how long a mirror waits for a silent primary: RestartDelayMS. It needs level 5.
+const SetRestartDelay Kind = "set-restart-delay"
+
 // Level is the level that a cluster needs before a command of this kind is proposed (see consensus.Level).
 func (k Kind) Level() int {
 	switch k {
@@ -346,6 +351,10 @@ type Command struct {
 	DropReplicaMS uint32 `json:"drop_replica_ms,omitempty"`
 	// MirrorAfterMS, with SetSlow, is the Spec's from now on.
 	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty" level:"4"`
+	// RestartDelayMS, with SetRestartDelay, is the Spec's from now on.
+	RestartDelayMS uint32 `json:"restart_delay_ms,omitempty" level:"5"`
+	// WithoutMirror, with Start, says that the mirror has had its time to take over. See CanStartWithoutMirror.
+	WithoutMirror bool `json:"without_mirror,omitempty" level:"5"`
 	// Mirrored, with Protect, says that the replica holds only the disks.
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Mode, with SetMode, is the Spec's from now on.

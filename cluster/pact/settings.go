@@ -27,6 +27,9 @@ var settings = map[Kind]setting{
 	SetPoweroff: scalar(4, func(s *Spec, c Command) (*PoweroffPolicy, PoweroffPolicy, error) {
 		return &s.OnPoweroff, c.OnPoweroff.Stored(), CheckPoweroff(c.OnPoweroff)
 	}),
+	SetRestartDelay: scalar(5, func(s *Spec, c Command) (*uint32, uint32, error) {
+		return &s.RestartDelayMS, c.RestartDelayMS, checkRestartDelay(c.RestartDelayMS)
+	}),
 	SetCPU:   {1, setCPU, func(a *Assignment, c Command) bool { return c.CPU != nil && *c.CPU == a.Spec.CPU }},
 	SetAfter: {2, setStartAfter, func(a *Assignment, c Command) bool { return slices.Equal(c.StartAfter, a.Spec.StartAfter) }},
 	SetHosts: {2, setHosts, func(a *Assignment, c Command) bool { return slices.Equal(c.Hosts, a.Spec.Hosts) }},
@@ -64,7 +67,8 @@ func (a Assignment) Preview(cmd Command) (_ Spec, refused string) {
 
 // checkPolicies is a part of Validate. Some of the errors may be nil.
 func (s Spec) checkPolicies() []error {
-	return []error{CheckPanic(cmp.Or(s.OnPanic, PanicRestart)), CheckPoweroff(s.OnPoweroff.Named()), CheckSlow(s.DropReplicaMS, s.MirrorAfterMS)}
+	return []error{CheckPanic(cmp.Or(s.OnPanic, PanicRestart)), CheckPoweroff(s.OnPoweroff.Named()), CheckSlow(s.DropReplicaMS, s.MirrorAfterMS),
+		checkRestartDelay(s.RestartDelayMS)}
 }
 
 // CheckPanic says what is wrong with a policy that is given.
@@ -88,7 +92,7 @@ func (s Spec) machine() Spec {
 	s = s.Clone()
 	s.Hosts, s.StartAfter, s.OnPanic, s.DropReplicaMS, s.StopMS, s.UserFiles, s.Test = nil, nil, "", 0, 0, false, false
 	s.CPU.Policy, s.Clock, s.ClockOffset, s.CDROM = "", "", 0, s.CDROM.Empty()
-	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS = false, "", "", 0
+	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS, s.RestartDelayMS = false, "", "", 0, 0
 	for i := range s.Disks {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
 	}

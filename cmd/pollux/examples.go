@@ -88,6 +88,7 @@ var examples = map[string][]string{
 	"guest objective":       {"pollux guest objective ehr 30m/month"},
 	"guest on-panic":        {"pollux guest on-panic ehr keep"},
 	"guest on-poweroff":     {"pollux guest on-poweroff ehr restart"},
+	"guest restart-delay":   {"pollux guest restart-delay ehr 30s"},
 	"guest on-slow-replica": {"pollux guest on-slow-replica ehr mirror=10s", "pollux guest on-slow-replica ehr drop=10s"},
 	"guest placement":       {"pollux guest placement dc1 pool --apart dc2 --rooms 2", "pollux guest placement dc1 fixed"},
 	"guest protect":         {"pollux guest protect ehr --wait 30m"},

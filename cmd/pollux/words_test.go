@@ -101,6 +101,7 @@ var commandLines = map[string]string{
 	"guest objective":       "ehr 30m/month",
 	"guest on-panic":        "ehr stop",
 	"guest on-poweroff":     "ehr stop",
+	"guest restart-delay":   "ehr 30s",
 	"guest mode":            "ehr lockstep",
 	"guest on-slow-replica": "ehr throttle",
 	"guest protect":         "ehr",

@@ -99,6 +99,7 @@ var table = map[string]Info{
 	"set-panic":                        {Audit{"set", "set", "the crash action of {guest}[ to {on_panic}][ (it was {before})]", 0}, true, ""},
 	"set-placement":                    {Audit{"set", "set", "the placement of {guest}[ to {placement}][ (it was {before})]", 0}, true, ""},
 	"set-poweroff":                     {Audit{"set", "set", "the power-off action of {guest}[ to {on_poweroff}][ (it was {before})]", 0}, true, ""},
+	"set-restart-delay":                {Audit{"set", "set", "the restart delay of {guest}[ to {restart_delay_ms:ms}][ (it was {before:ms})]", 0}, true, ""},
 	"set-second-cdrom":                 {Audit{"set", "set", "the second CD-ROM of {guest}[ to {medium}][ (it was {before})]", 0}, true, ""},
 	"set-site":                         {Audit{"set up", "set up", "a site", 0}, true, ""},
 	"set-slow":                         {Audit{"set", "set", "the slow replica timeout of {guest}[ to {drop_replica_ms:ms}][ to {mirror_after_ms:ms}, with a fallback to mirror mode][ (it was {before:ms})]", 0}, true, ""},

@@ -93,6 +93,7 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/on-slow-replica":    "administrator",
 	"POST /api/v1/guests/{name}/on-panic":           "administrator",
 	"POST /api/v1/guests/{name}/on-poweroff":        "administrator",
+	"POST /api/v1/guests/{name}/restart-delay":      "administrator",
 	"POST /api/v1/placement":                        "administrator",
 	"POST /api/v1/guests/{name}/placement":          "administrator",
 	"POST /api/v1/guests/{name}/hosts":              "administrator",

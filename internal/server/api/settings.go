@@ -50,6 +50,18 @@ var Settings = []*Setting{
 			return pact.Command{Kind: pact.SetSlow, DropReplicaMS: p.DropReplicaMS, MirrorAfterMS: p.MirrorAfterMS}
 		},
 	}.declare(),
+	setting[console.SetRestartDelayRequest, uint32]{
+		Setting: Setting{Flag: "restart-delay", Type: "time",
+			Help:    "time a mirror waits for a silent primary before it restarts the guest: 1s to 24h, or default (10s)",
+			Details: "A primary that stalls for less keeps the guest and its connections. There is no delay if its process is known to have exited, or while the guest is fault tolerant.",
+			Form: SettingForm{Title: "Mirror restart delay", Group: ProtectionSettings, Field: "seconds", Label: "Seconds", Zero: "the default of 10 seconds",
+				Notice: "While %[1]s is mirrored, it restarts on its mirror once its host has been silent for this time."}},
+		event: "set-restart-delay", key: "restart_delay_ms", noun: "the restart delay", summary: "Set how long a mirror waits for a silent primary",
+		text: durationText("default", "", "specify default, or a time between 1s and 24h, like 30s"), form: numberText(1000), send: (*console.Client).SetRestartDelay,
+		get:     func(s pact.Spec) uint32 { return s.RestartDelayMS },
+		value:   func(q *console.SetRestartDelayRequest) *uint32 { return &q.RestartDelayMS },
+		command: func(ms uint32) pact.Command { return pact.Command{Kind: pact.SetRestartDelay, RestartDelayMS: ms} },
+	}.declare(),
 	setting[console.SetStartAfterRequest, []string]{
 		Setting: Setting{Flag: "start-after", Type: ListType,
 			Help:    "guests that must be running before this one starts: comma-separated names, or none",

@@ -23,6 +23,7 @@ func TestSettingTexts(t *testing.T) {
 		"start-after":    {map[string]pact.Spec{"none": {}, "a,b": {StartAfter: []string{"a", "b"}}}, nil},
 		"on-panic":       {map[string]pact.Spec{"keep": {OnPanic: pact.PanicKeep}}, []string{"", "explode"}},
 		"on-poweroff":    {map[string]pact.Spec{"stop": {}, "restart": {OnPoweroff: pact.PoweroffRestart}}, []string{"", "keep"}},
+		"restart-delay":  {map[string]pact.Spec{"default": {}, "30s": {RestartDelayMS: 30000}}, []string{"", "0s", "999ms", "25h", "10"}},
 		"switch-control": {map[string]pact.Spec{"off": {Nets: card}, "on": {Nets: []pact.NetSpec{{SwitchControl: true}}}}, []string{"", "perhaps"}},
 	}
 	for _, s := range Settings {

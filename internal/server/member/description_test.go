@@ -177,6 +177,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		{"POST" + g + "/objective", "g", `{"unprotected_max_seconds":1800}`},
 		{"POST" + g + "/on-panic", "g", `{"on_panic":"stop"}`},
 		{"POST" + g + "/on-poweroff", "g", `{"on_poweroff":"stop"}`},
+		{"POST" + g + "/restart-delay", "g", `{"restart_delay_ms":30000}`},
 		{"POST" + g + "/hosts", "off", `{"hosts":["b","a"],"dry_run":true}`},
 		{"POST" + g + "/agent", "g", `{"command":"ping"}`},
 		{"POST" + g + "/console", "g", `{"text":"ls\r"}`},

@@ -141,6 +141,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 		{"mode", `"mode":"lockstep"`, `"mode":"fast"`},
 		{"on-panic", `"on_panic":"stop"`, `"on_panic":"cry"`},
 		{"on-poweroff", `"on_poweroff":"restart"`, `"on_poweroff":"cry"`},
+		{"restart-delay", `"restart_delay_ms":30000`, `"restart_delay_ms":999`},
 		{"stop-timeout", `"stop_ms":5000`, `"stop_ms":5`},
 		{"start-after", `"start_after":["g"]`, `"start_after":["off"]`},
 		{"hosts", `"hosts":["b","a"]`, `"hosts":["a","w"]`},

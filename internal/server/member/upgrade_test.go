@@ -208,6 +208,12 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if err == nil {
 		_, err = m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: pact.PoweroffRestart})
 	}
+	if (err == nil) != (level >= 4 || len(old) == 0) {
+		t.Errorf("an order of level 4 at level %d: %v", level, err)
+	}
+	if err == nil {
+		_, err = m.client.SetRestartDelay(ctx, "g", console.SetRestartDelayRequest{RestartDelayMS: 30000})
+	}
 	if len(old) == 0 || level == consensus.Level {
 		if err != nil {
 			t.Errorf("all members are of level %d: %v", consensus.Level, err)
@@ -220,21 +226,12 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if !isCode(err, console.CodeRefused) {
 		t.Fatalf("an order that %v can't understand: %v", old, err)
 	}
-	restarts := spec()
-	restarts.OnPoweroff = pact.PoweroffRestart
-	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: pact.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
-	mirrors := mirrorSpec()
-	says(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeRefused, "upgrade")
-	says(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
-	says(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
-	if released := all[old[0]].client; level == 3 {
-		says(t, "mirror mode at an old member", second(released.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeInvalid, `mode "mirror"`)
-		says(t, "the fallback at an old member", second(released.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeInvalid, "mirror_after_ms")
-		says(t, "such a guest at an old member", second(released.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeInvalid, `mode "mirror"`)
+	delayed := spec()
+	delayed.RestartDelayMS = 30000
+	says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
+	if level < 4 {
+		refusedBelowLevel4(t, m, all[old[0]].client, level)
 	}
-	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
-	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
-	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
 	for _, name := range order {
 		if strings.Contains(err.Error(), name+" (version") != slices.Contains(old, name) {
 			t.Errorf("%v are to be upgraded: %v", old, err)
@@ -243,6 +240,27 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if s, err := m.client.Status(ctx); err != nil || s.Level != level || len(s.Behind) != len(old) {
 		t.Errorf("%v are to be upgraded: level %d, behind %v, %v", old, s.Level, s.Behind, err)
 	}
+}
+
+// refusedBelowLevel4 gives orders that need level 4, through an upgraded member and a released one.
+func refusedBelowLevel4(t *testing.T, m *machine, released *console.Client, level int) {
+	t.Helper()
+	ctx := t.Context()
+	restarts := spec()
+	restarts.OnPoweroff = pact.PoweroffRestart
+	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: pact.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
+	mirrors := mirrorSpec()
+	says(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeRefused, "upgrade")
+	says(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
+	says(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
+	if level == 3 {
+		says(t, "mirror mode at an old member", second(released.SetMode(ctx, "g", console.SetModeRequest{Mode: pact.Mirror})), console.CodeInvalid, `mode "mirror"`)
+		says(t, "the fallback at an old member", second(released.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeInvalid, "mirror_after_ms")
+		says(t, "such a guest at an old member", second(released.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeInvalid, `mode "mirror"`)
+	}
+	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
+	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
+	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
 }
 
 // refusedAtLevel2 gives orders that must be refused while the members in old run release 0.2.0.
@@ -379,6 +397,10 @@ func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
 		}
 		e := map[string]any{"command": c}
 		switch c.Kind {
+		case pact.Protect:
+			if c.Mirrored = clusterLevel >= 4 && r.IntN(2) == 0; c.Mirrored {
+				e = map[string]any{"level": 4, "command": c}
+			}
 		case pact.SetPanic:
 			c.OnPanic = pact.PanicKeep
 		case pact.SetHosts:

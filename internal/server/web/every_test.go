@@ -60,6 +60,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/mode":            doneTo("ehr-web", "mode", url.Values{"mode": {"lockstep"}}),
 	"POST /api/v1/guests/{name}/on-panic":        doneTo("ehr-web", "on-panic", url.Values{"on_panic": {"stop"}}),
 	"POST /api/v1/guests/{name}/on-poweroff":     doneTo("ehr-web", "on-poweroff", url.Values{"on_poweroff": {"stop"}}),
+	"POST /api/v1/guests/{name}/restart-delay":   doneTo("ehr-web", "restart-delay", url.Values{"seconds": {"30"}}),
 	"POST /api/v1/guests/{name}/stop-timeout":    doneTo("ehr-web", "stop-timeout", url.Values{"seconds": {"90"}}),
 	"POST /api/v1/guests/{name}/start-after":     doneTo("ehr-web", "start-after", nil),
 	"POST /api/v1/guests/{name}/hosts":           doneTo("ehr-web", "hosts", url.Values{"hosts": {"a, b"}, "warned": {"hosts=a%2C+b"}}),

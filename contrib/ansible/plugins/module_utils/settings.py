@@ -11,7 +11,7 @@ FIXED = ("kernel", "initrd", "cmdline", "firmware")
 FIXED_OF = dict(disks=("serial",), networks=("mac", "mtu"))
 NEW = dict(
     hosts=[], kernel="", initrd="", cmdline="", firmware="", memory="256M", cpus=1, cpu="pair", os="linux", disks=[], networks=[], cdrom=None,
-    clock="utc", screen=False, secure_boot=False, tpm=False, on_panic="restart", on_poweroff="stop", stop_timeout=0, start_after=[], unprotected_max=0,
+    clock="utc", screen=False, secure_boot=False, tpm=False, on_panic="restart", on_poweroff="stop", restart_delay=0, stop_timeout=0, start_after=[], unprotected_max=0,
     tags=[], note="",
 )
 
@@ -81,7 +81,7 @@ def settings_of(guest):
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
         secure_boot=will.get("trust", {}).get("secure_boot", False), tpm=will.get("trust", {}).get("tpm", False),
         on_panic=spec.get("on_panic") or "restart", stop_timeout=spec.get("stop_ms", 0) // 1000, start_after=sorted(spec.get("start_after", [])),
-        on_poweroff=spec.get("on_poweroff") or "stop",
+        on_poweroff=spec.get("on_poweroff") or "stop", restart_delay=spec.get("restart_delay_ms", 0) // 1000,
         unprotected_max=guest.get("objective", {}).get("unprotected_max_seconds", 0), tags=guest.get("tags", []), note=guest.get("note", ""),
     )
 
@@ -130,6 +130,8 @@ def creation(wanted):
     )
     if s["on_poweroff"] != "stop":  # older members reject the key
         spec["on_poweroff"] = s["on_poweroff"]
+    if s["restart_delay"]:  # likewise
+        spec["restart_delay_ms"] = s["restart_delay"] * 1000
     if s["cdrom"] is not None:
         spec["cdrom"] = dict(drive=True, medium=medium(s), bus="sata" if windows else "")
     return dict(spec=spec, unprotected_max_seconds=s["unprotected_max"])
@@ -166,6 +168,7 @@ def orders(guest, has, after):
         (("cdrom",), "cdrom", dict(medium=medium(after))),
         (("on_panic",), "on-panic", dict(on_panic=after["on_panic"])),
         (("on_poweroff",), "on-poweroff", dict(on_poweroff=after["on_poweroff"])),
+        (("restart_delay",), "restart-delay", dict(restart_delay_ms=after["restart_delay"] * 1000)),
         (("stop_timeout",), "stop-timeout", dict(stop_ms=after["stop_timeout"] * 1000)),
         (("start_after",), "start-after", dict(start_after=after["start_after"])),
         (("unprotected_max",), "objective", dict(guest.get("objective", {}), unprotected_max_seconds=after["unprotected_max"])),

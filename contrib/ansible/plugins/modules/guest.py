@@ -52,6 +52,7 @@ options:
   tpm: {description: A TPM 2.0. It can't be taken away., type: bool}
   on_panic: {description: What becomes of it when it has crashed., type: str, choices: [restart, stop, keep]}
   on_poweroff: {description: What happens when it powers itself off., type: str, choices: [stop, restart]}
+  restart_delay: {description: Seconds that a mirror waits for a silent primary. 0 means the default of 10., type: int}
   stop_timeout: {description: "Shutdown timeout in seconds; 0: the host's default.", type: int}
   start_after: {description: Guests that are to be up before it starts., type: list, elements: str}
   unprotected_max: {description: "Its objective: seconds in a month for which it may be without protection; 0: none.", type: int}
@@ -182,7 +183,7 @@ def main():
         networks=dict(type="list", elements="dict", options=dict(bridge=dict(text, required=True), vlan=number, mac=text, mtu=number)),
         cdrom=text, clock=dict(text, choices=["utc", "localtime"]), screen=switch, secure_boot=switch, tpm=switch,
         on_panic=dict(text, choices=["restart", "stop", "keep"]), stop_timeout=number, start_after=names, unprotected_max=number, tags=names, note=text,
-        on_poweroff=dict(text, choices=["stop", "restart"]),
+        on_poweroff=dict(text, choices=["stop", "restart"]), restart_delay=number,
     ))
 
 
