@@ -291,6 +291,9 @@ func (p *process) status() link.Status {
 		if a.Mirrored {
 			s.Mode = link.ModeMirrored
 		}
+		if p.roles.Side().Suspicion() != "" {
+			s.Mode = "deciding"
+		}
 	case core.Promoting:
 		s.Role, s.Mode = link.RoleReplica, "deciding"
 	case core.Activating:

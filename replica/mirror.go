@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// headStart is the time that a mirror leaves its primary for a Raft commit, beyond the silence limit after which the primary has noticed
+	// headStart is the least time that a mirror leaves its primary for a Raft commit, beyond the silence limit after which the primary has noticed
 	// that the stream is lost.
 	headStart = 200 * time.Millisecond
 	// reconnectTime limits what is added after an outage of the cluster's network. The primary's backoff has grown with the outage.
@@ -21,6 +21,26 @@ const (
 	// reclaimPages are freed at once, in about a millisecond.
 	reclaimPages = 2048
 )
+
+// startDelay runs with s.mu held. It does not use the silence detector, whose grace a late probe cancels and every stall of this process renews.
+func (s *Side) startDelay(d core.Delay) {
+	s.stopDelay()
+	outage := min(max(0, s.cfg.Clock()-s.Heard()-s.cfg.Silence), reconnectTime)
+	s.delay = time.AfterFunc(max(d.AtLeast, s.cfg.Silence+headStart+outage), func() { s.Step(core.DelayOver{ID: d.ID}) })
+}
+
+func (s *Side) stopDelay() {
+	if s.delay != nil {
+		s.delay.Stop()
+	}
+}
+
+// Suspicion says why a mirror is waiting to restart the guest; "": it is not.
+func (s *Side) Suspicion() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.core.Suspicion()
+}
 
 // reclaimer returns the image's memory to the host when the replica becomes a mirror. That takes seconds for a large guest, so it is done in
 // the background.

@@ -121,6 +121,7 @@ type Side struct {
 	sessions map[core.Conn]*session
 	conns    core.Conn
 	again    *time.Timer     // runs while there is a question to repeat
+	delay    *time.Timer     // of core.Delay; nil: there was none
 	losing   map[uint32]bool // pages of the image that were lost, and that the session does not know of yet
 	image    *Image          // used by the one session that owns it, or by work
 	unsaved  error           // why core.Save has failed; used by work
@@ -174,6 +175,7 @@ func (s *Side) Close() {
 	}
 	s.closed = true
 	s.dropFork(errNoReplica)
+	s.stopDelay()
 	s.again.Stop()
 	s.stash.Stop()
 	for _, x := range s.sessions {
@@ -269,15 +271,14 @@ func (s *Side) do(a core.Action) {
 		if a.FirstContact {
 			grace = s.cfg.FirstContact
 		}
-		if a.HeadStart {
-			grace = headStart + min(max(0, s.cfg.Clock()-s.Heard()-limit), reconnectTime)
-		}
 		if s.core.State() == core.Syncing {
 			// Nobody's output waits and nothing could be taken over yet: giving up a busy primary would
 			// only have everything copied again.
 			limit *= link.SyncSilences
 		}
 		s.silence.Arm(s.cfg.Clock(), limit, grace)
+	case core.Delay:
+		s.startDelay(a)
 	case core.Disarm:
 		s.silence.Disarm()
 	case core.Heard:

@@ -16,4 +16,5 @@ const (
 	FactFallback   = "fallback"    // the guest is mirrored because its replica was too slow; Until is the next attempt
 	FactNoMirror   = "no-mirror"   // the replica's process is too old for mirror mode
 	FactAwaitsBoot = "awaits-boot" // the guest has failed over to this mirror, and waits for the guests that it starts after
+	FactSuspects   = "suspects"    // the mirror has lost its primary, and waits for the restart delay; Text is why
 )

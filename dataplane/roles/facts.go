@@ -19,6 +19,9 @@ func (r *Roles) Facts() (all []link.Fact) {
 	if c, asks := r.side.Asking(); asks && c.Kind == pact.Promote {
 		all = append(all, link.Fact{Kind: link.FactAsks, Text: c.Reason})
 	}
+	if why := r.side.Suspicion(); why != "" {
+		all = append(all, link.Fact{Kind: link.FactSuspects, Text: why})
+	}
 	if r.side.AwaitsBoot() {
 		all = append(all, link.Fact{Kind: link.FactAwaitsBoot})
 	}

@@ -63,6 +63,7 @@ type Core struct {
 
 	suspicion   string        // why a mirror will ask for the guest when the primary's head start is over
 	quorumProbe *pact.Command // whose answer begins that head start; nil: none is open
+	delay       string        // ID of the Delay that ends it; empty: none is running
 	mayBoot     bool          // the start order allows a restart
 
 	runs    RunID // the newest
@@ -136,6 +137,8 @@ func (c *Core) step(e Event) []Action {
 		return c.gap()
 	case Activated:
 		return c.activated()
+	case DelayOver:
+		return c.delayOver(e)
 	case MayBoot:
 		return c.allowBoot()
 	case Abandon:

@@ -1,6 +1,10 @@
 package core
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
 
 // Conn numbers the incoming connections of a process; 0 is none.
 type Conn uint64
@@ -83,6 +87,9 @@ type (
 	// MayBoot: the guests that this one starts after are up.
 	MayBoot struct{}
 
+	// DelayOver: the Delay with this ID has expired.
+	DelayOver struct{ ID string }
+
 	// Abandon: this copy is not wanted any more. It does not end a guest that runs here.
 	Abandon struct{}
 
@@ -106,6 +113,7 @@ func (Gap) event()       {}
 func (Activated) event() {}
 func (Failed) event()    {}
 func (MayBoot) event()   {}
+func (DelayOver) event() {}
 func (Abandon) event()   {}
 
 // Action is what the driver has to do, in the order given.
@@ -183,8 +191,14 @@ type (
 	AskLater struct{}
 
 	// Arm starts the silence detector afresh. FirstContact: no stream is there yet, the new
-	// primary has to open one first. HeadStart: a mirror has lost its stream, and the primary gets time to go solo.
-	Arm struct{ FirstContact, HeadStart bool }
+	// primary has to open one first.
+	Arm struct{ FirstContact bool }
+
+	// Delay starts the timer of a mirror that has lost its stream, and replaces an earlier one. Answer: DelayOver.
+	Delay struct {
+		ID      string
+		AtLeast time.Duration
+	}
 
 	// Disarm stops it.
 	Disarm struct{}
@@ -245,6 +259,7 @@ func (Drop) action()        {}
 func (Propose) action()     {}
 func (AskLater) action()    {}
 func (Arm) action()         {}
+func (Delay) action()       {}
 func (Disarm) action()      {}
 func (ColdStart) action()   {}
 func (Activate) action()    {}

@@ -2,12 +2,13 @@ package core
 
 import "github.com/pollux-ha/pollux/cluster/pact"
 
-// suspect handles the loss of the primary's stream.
+// suspect handles the loss of the primary's stream. Every path to Promote begins here.
 //
 // If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
-// reboot. So a mirror closes the stream, which the primary notices, and gives it time to go solo. That time begins when Raft has answered a
-// probe: without a quorum the primary can't use it. Safety does not depend on the wait.
+// reboot, as it would be after a stall. So a mirror closes the stream, which the primary notices, and gives it the guest's restart delay to go
+// solo. That time begins when Raft has answered a probe: without a quorum the primary can't use it. Safety does not depend on the wait.
 func (c *Core) suspect(why string) []Action {
+	c.clearSuspicion()
 	if !c.a.Mirrored || c.a.IsGone(c.a.Primary) {
 		return c.promote(why)
 	}
@@ -21,18 +22,29 @@ func (c *Core) beginHeadStart(e Answered) []Action {
 	if c.quorumProbe == nil || e.ID != c.quorumProbe.ID || e.Unknown {
 		return nil
 	}
-	c.quorumProbe = nil
-	return []Action{Arm{HeadStart: true}}
+	c.quorumProbe, c.delay = nil, e.ID
+	return []Action{Delay{ID: c.delay, AtLeast: c.a.Spec.RestartDelay()}}
 }
 
 func (c *Core) clearSuspicion() {
 	if c.suspicion != "" {
-		c.first, c.suspicion, c.quorumProbe = false, "", nil
+		c.first, c.suspicion, c.quorumProbe, c.delay = false, "", nil, ""
 	}
 }
 
-// endHeadStart asks for the guest after the primary has had its time, or is known to be gone.
-func (c *Core) endHeadStart() []Action {
+// Suspicion says why a mirror is waiting to restart the guest; "": it is not.
+func (c *Core) Suspicion() string {
+	if c.state != Replica {
+		return ""
+	}
+	return c.suspicion
+}
+
+// delayOver asks for the guest after the primary has had its time.
+func (c *Core) delayOver(e DelayOver) []Action {
+	if c.delay == "" || e.ID != c.delay {
+		return nil
+	}
 	why := c.suspicion
 	c.clearSuspicion()
 	return c.promote(why)

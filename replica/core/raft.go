@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,6 +17,7 @@ func (c *Core) applied(a pact.Assignment) []Action {
 	// The epoch distinguishes this process's own promotion from a Surrender or Switchover, which may have been
 	// committed long ago.
 	promoted := c.ask != nil && c.fresh && a.Mode == pact.Solo && a.Primary == c.self && a.Base == c.ask.Epoch && a.Base > c.a.Base
+	newDelay := a.Spec.RestartDelay() != c.a.Spec.RestartDelay()
 	c.a, c.have = a, true
 	c.heard = max(c.heard, a.Term)
 
@@ -40,6 +42,8 @@ func (c *Core) applied(a pact.Assignment) []Action {
 		return append(out, c.appliedStopped()...)
 	case a.Primary == c.self:
 		return append(out, c.appliedPrimary()...)
+	case c.suspicion != "" && newDelay:
+		return append(out, c.suspect(c.suspicion)...)
 	case a.Mode == pact.Protected && a.Replica == c.self:
 		return append(out, c.appliedReplica(raised)...)
 	}
@@ -136,8 +140,9 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		c.begun, c.first = false, true
 		return []Action{TakeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
 	}
-	if c.suspicion != "" && c.a.IsGone(c.a.Primary) {
-		return c.endHeadStart()
+	if c.state == Replica && c.first && c.a.Mirrored && c.a.IsGone(c.a.Primary) {
+		c.first = false
+		return c.suspect(cmp.Or(c.suspicion, "the primary has exited"))
 	}
 	if !raised {
 		return nil
@@ -234,7 +239,7 @@ func (c *Core) again() []Action {
 		out = append(out, Propose{*c.quorumProbe})
 	}
 	if c.state == Replica && !c.in.welcomed && !c.first {
-		return append(out, c.promote("there is no stream")...)
+		return append(out, c.suspect("there is no stream")...)
 	}
 	if len(out) > 0 {
 		out = append(out, AskLater{})

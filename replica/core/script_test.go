@@ -139,6 +139,8 @@ func parseEvent(f []string) (Event, error) {
 		return Prepared{Conn: conn, Err: args["err"]}, nil
 	case "staged":
 		return Staged{Conn: conn, Epoch: pact.Epoch(num("epoch")), Term: pact.Term(num("term")), Syncing: has("syncing"), Final: has("final"), Lost: has("lost"), Run: has("run"), NoMemory: has("no-memory")}, nil
+	case "delay-over":
+		return DelayOver{args["id"]}, nil
 	case "may-boot":
 		return MayBoot{}, nil
 	case "spoke":
@@ -169,7 +171,7 @@ func assignment(args map[string]string, num func(string) uint64) pact.Assignment
 		Primary: party(args["primary"]), Replica: party(args["replica"]),
 		Base: pact.Epoch(num("base")), BaseTerm: pact.Term(num("baseterm")),
 		Mirrored: args["mirrored"] != "", Restarted: pact.Term(num("restarted")), Tenure: pact.Term(num("restarted")),
-		Spec: pact.Spec{StartAfter: strings.Fields(args["after"])},
+		Spec: pact.Spec{StartAfter: strings.Fields(args["after"]), RestartDelayMS: uint32(num("delay"))},
 	}
 	if host, term, ok := strings.Cut(args["disk"], ":"); ok {
 		n, _ := strconv.ParseUint(term, 10, 64)
@@ -215,7 +217,7 @@ func describe(a Action) string {
 		return fmt.Sprintf("TakeReplica term=%d base=%d", a.Assignment.Term, a.Base)
 	}
 	s := fmt.Sprintf("%+v", a)
-	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " HeadStart:false", "", " Restart:false", "").Replace(strings.Trim(s, "{}")))
+	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " Restart:false", "").Replace(strings.Trim(s, "{}")))
 }
 
 func short(p pact.Party) string { return fmt.Sprintf("%s/%d", p.Host, p.Incarnation) }

@@ -188,15 +188,12 @@ func (c *Core) silent() []Action {
 		c.state = Waiting
 		return append(out, Disarm{}, Note{Kind: "stream-lost", Text: "silence"})
 	case Replica:
-		if c.quorumProbe != nil {
-			return nil
-		}
 		if c.suspicion != "" {
-			return c.endHeadStart()
+			return nil
 		}
 		if c.first {
 			c.first = false
-			return c.promote("the primary did not open a stream")
+			return c.suspect("the primary did not open a stream")
 		}
 		return c.suspect("silence on the stream")
 	}

@@ -135,6 +135,9 @@ func (r *run) play(ctx context.Context) error {
 	if r.plan, err = NewPlan(r.options.Seed, kinds); err != nil {
 		return err
 	}
+	if err := r.shortenRestartDelay(ctx); err != nil {
+		return fmt.Errorf("set the restart delay: %w", err)
+	}
 	r.lines = newLines(r.stage.Dial)
 	defer r.lines.close()
 	listening, stop := context.WithCancel(ctx)

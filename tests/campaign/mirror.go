@@ -13,6 +13,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 )
 
+// shortenRestartDelay lets incidents outlast the delay, so that the campaign has restarts.
+func (r *run) shortenRestartDelay(ctx context.Context) error {
+	_, err := r.stage.Node("w").Client().SetRestartDelay(ctx, demo.GuestName, console.SetRestartDelayRequest{RestartDelayMS: 1000, Operator: "campaign"})
+	return err
+}
+
 // otherMode is where a mode change leads from a mode.
 func (r *run) otherMode(from pact.OutputMode) pact.OutputMode {
 	switch {

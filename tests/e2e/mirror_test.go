@@ -28,7 +28,7 @@ type mirrored struct {
 }
 
 func newMirrored(t *testing.T, silence time.Duration, create ...string) *mirrored {
-	m := &mirrored{large: newLarge(t, demo.Options{Silence: silence}, 16<<20, append(create, "--mode", "mirror")...)}
+	m := &mirrored{large: newLarge(t, demo.Options{Silence: silence}, 16<<20, append(create, "--mode", "mirror", "--restart-delay", "1s")...)}
 	m.guest("hosts", "a,b")
 	m.protected()
 	m.reconnect()
@@ -146,6 +146,7 @@ func TestMirrorInTrouble(t *testing.T) {
 	for name, run := range map[string]func(*mirrored){
 		"link": (*mirrored).losesLink, "memory error": (*mirrored).losesPage, "hot plug": (*mirrored).plugs, "suspend": (*mirrored).suspends,
 		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves, "switch": (*mirrored).losesSwitch,
+		"stall": (*mirrored).stalls, "blackout": (*mirrored).blacksOut,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "memory error" {
@@ -158,6 +159,36 @@ func TestMirrorInTrouble(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stalls freezes the primary's host until the status says that the mirror is waiting. The connection survives.
+func (m *mirrored) stalls() {
+	m.guest("restart-delay", "1m")
+	before := m.protected()
+	m.must(m.Node("a").Freeze(m.t.Context()))
+	m.await("the mirror to wait", func() bool {
+		g, err := m.Node("b").Client().Guest(m.t.Context(), largeGuest)
+		return err == nil && g.State == "deciding" && strings.Contains(g.Detail, "b restarts it unless a responds within 1m")
+	})
+	m.must(m.Node("a").Thaw())
+	m.serves()
+	m.until("a new term", func(g *console.Guest) bool { return g.Term > before.Term })
+	m.protected()
+	m.guest("restart-delay", "default")
+}
+
+// blacksOut takes the power from all members. The guest starts before the mirror is back.
+func (m *mirrored) blacksOut() {
+	before := m.protected()
+	for _, host := range []string{"w", "a", "b"} { // without a quorum the guest stays mirrored
+		m.must(m.Node(host).PowerOff())
+	}
+	m.Ignore("b", true)
+	m.must(m.Node("w").Start())
+	m.must(m.Node("a").Start())
+	m.until("the start", func(g *console.Guest) bool { return g.Assignment.Tenure > before.Term })
+	m.reconnect()
+	m.bringBack("b")
 }
 
 // losesLink: with both hosts alive, nothing restarts.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 )
 
@@ -41,6 +42,7 @@ func benchMirror(m *mirrored, used int64) {
 	m.await("a to free the memory", func() bool { return m.guestMemory("a") == 0 })
 
 	var restarts []string
+	m.guest("restart-delay", "default")
 	for range 5 {
 		g := m.protected()
 		logged := func() int {
@@ -54,8 +56,8 @@ func benchMirror(m *mirrored, used int64) {
 		m.must(m.Node(g.Primary).Cut(testbed.Silent)) // a host without power closes no connection
 		m.await("the first boot message", func() bool { return logged() > before })
 		took := time.Since(cut)
-		if restarts = append(restarts, fmt.Sprint(took.Round(time.Millisecond))); took > time.Second {
-			t.Errorf("the guest begins to boot after %v; the target is 1 s", took)
+		if restarts = append(restarts, fmt.Sprint(took.Round(time.Millisecond))); took < pact.DefaultRestartDelay || took > pact.DefaultRestartDelay+time.Second {
+			t.Errorf("the guest begins to boot after %v; the target is within 1 s after the restart delay", took)
 		}
 		m.must(m.Node(g.Primary).PowerOff())
 		m.restartsOn(g.Replica)

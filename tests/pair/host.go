@@ -35,6 +35,7 @@ type host struct {
 	mutes  atomic.Bool  // its event log can't be written
 	hurt   atomic.Bool  // something of its own has been broken: memory, disks, event log
 	order  atomic.Bool  // an operator wants the guest to start from its disks
+	alone  atomic.Bool  // it no longer leaves a restart to the mirror
 	older  atomic.Bool  // the entries that its log lacks are gone: it gets a snapshot
 	fsync  atomic.Int64 // how long an fsync of a journal takes
 	nudged chan struct{}
@@ -177,7 +178,7 @@ func (h *host) look(d *dice) {
 		}
 		h.last = a
 	}
-	v := hostplan.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name}
+	v := hostplan.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name, MirrorOverdue: h.alone.Load()}
 	if h.order.Load() {
 		v.Order = &hostplan.Order{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
 	}

@@ -11,6 +11,7 @@ import (
 // withModeChanges begins a schedule with a change to mirror mode, and inserts further changes. Some are hit by the next incident.
 func withModeChanges(seed uint64, all []incident) (mixed []incident) {
 	d := newDice(seed, "modes", 0)
+	mixed = []incident{{kind: "script", script: (*world).shortenRestartDelay}}
 	for n, i := range all {
 		if n == 0 || d.n(3) == 0 {
 			change := incident{kind: "mode", after: i.after, long: d.duration(8 * time.Millisecond), n: d.n(12)}
@@ -32,6 +33,11 @@ func inWantedMode(a pact.Assignment) bool {
 
 func (w *world) setMode(mode pact.OutputMode) {
 	w.commit(pact.Command{Kind: pact.SetMode, Guest: guestName, Term: w.assignment().Term, Mode: mode.Named()}, nil)
+}
+
+// shortenRestartDelay lets incidents outlast the delay.
+func (w *world) shortenRestartDelay() {
+	w.commit(pact.Command{Kind: pact.SetRestartDelay, Guest: guestName, Term: w.assignment().Term, RestartDelayMS: 1000}, nil)
 }
 
 func (w *world) toggleMode() {

@@ -52,16 +52,78 @@ func TestLinkFailureRestartsNothing(t *testing.T) {
 	})
 }
 
+func (w *world) untilRestart() {
+	w.until("the guest restarts", func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.counts["restarts"] > 0
+	})
+}
+
+// whileMirrored runs a script on a mirrored guest with the default restart delay.
+func whileMirrored(t *testing.T, script func(*world, pact.Assignment)) {
+	t.Helper()
+	t.Setenv("TMPDIR", "/dev/shm")
+	s := newStage(t)
+	s.quiet = true
+	w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) { w.changeTo(pact.Mirror); script(w, w.assignment()) }}}, false)
+	if w.failed != nil {
+		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
+	}
+}
+
+func TestStalledPrimaryKeepsItsMirroredGuest(t *testing.T) {
+	for _, stall := range []time.Duration{500 * time.Millisecond, pact.DefaultRestartDelay - silence} {
+		whileMirrored(t, func(w *world, a pact.Assignment) {
+			w.process(a.Primary).stand(stall)
+			w.until("the term rises", func() bool { return w.assignment().Term > a.Term })
+			w.respite()
+			w.expect(a, a.Primary, 2, 0)
+		})
+	}
+}
+
+func TestWhenAMirrorRestarts(t *testing.T) {
+	for want, fault := range map[time.Duration]func(*process){
+		0:                        func(p *process) { p.host.killAll() },
+		pact.DefaultRestartDelay: func(p *process) { p.stand(pact.DefaultRestartDelay + time.Second) },
+	} {
+		whileMirrored(t, func(w *world, a pact.Assignment) {
+			began := time.Now()
+			fault(w.process(a.Primary))
+			w.untilRestart()
+			if took := time.Since(began); took < want || took > want+time.Second/2 {
+				w.violation("mirror", "the restart began after %v, want %v", took, want)
+			}
+		})
+	}
+}
+
+// The mirror survives without its daemon, and may have unflushed writes that the primary has lost. In the end the disks must be equal.
+func TestStartBesideAnUnreachableMirror(t *testing.T) {
+	whileMirrored(t, func(w *world, a pact.Assignment) {
+		w.hosts[a.Replica.Host].away.Store(true)
+		w.hosts[a.Primary.Host].alone.Store(true)
+		w.losePower(incident{host: a.Primary.Host, n: 1, long: silence})
+		w.until("the term rises", func() bool { return w.assignment().Term > a.Term })
+		if now := w.assignment(); now.Primary.Host != a.Primary.Host || now.Rewound != 0 {
+			w.violation("mirror", "want a start from the current disks, got %+v", now)
+		}
+		w.hosts[a.Replica.Host].away.Store(false)
+	})
+}
+
 // The mirror still has memory, and in lockstep a run with disk writes that are in no epoch. The isolated primary runs on.
 func TestRestartRightAfterDropMemory(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
+		w.shortenRestartDelay()
 		w.untilRunIsAhead(replica)
 		a := w.assignment()
 		isolated := w.hosts[a.Primary.Host]
 		isolated.behind.Store(true)
 		w.cut(2*time.Second, 0)
 		w.commit(pact.Command{Kind: pact.DropMemory, Guest: guestName, Term: a.Term, By: a.Primary}, nil)
-		w.sleep(time.Second)
+		w.untilRestart()
 		w.expect(a, a.Replica, 2, 1)
 		isolated.behind.Store(false)
 	})

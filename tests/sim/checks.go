@@ -17,6 +17,7 @@ const (
 	checkWrites   = "no acknowledged write lost"
 	checkRead     = "no stale read"
 	checkTolerant = "fault tolerance"
+	checkRestart  = "no hasty restart"
 	checkMemory   = "memory as it was written"
 	checkLog      = "event log"
 	checkProgress = "progress"
@@ -24,7 +25,7 @@ const (
 
 // Checks lists them.
 func Checks() []string {
-	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkMemory, checkLog, checkProgress}
+	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkRestart, checkMemory, checkLog, checkProgress}
 }
 
 // checks is what somebody outside could see of a guest, and what must hold of it.
@@ -77,10 +78,13 @@ func (c *checks) committed(cmd pact.Command, before, after pact.Assignment) {
 	}
 	if cmd.Kind == pact.Start && before.Runs() {
 		for _, p := range []pact.Party{before.Primary, before.Replica} {
-			if q := w.processes[p]; q != nil && q.alive {
+			if q := w.processes[p]; q != nil && q.alive && (p == before.Primary || !before.Mirrored) {
 				w.fail(checkEntitled, "a cold start, and %s lives, which may have the guest in its memory", short(p))
 			}
 		}
+	}
+	if cmd.WithoutMirror {
+		w.Stats.LoneStarts++
 	}
 	if after.Rewound == after.Term {
 		if !c.g.ordered {

@@ -29,6 +29,8 @@ type host struct {
 	startID  string
 	startFor pact.Command
 	started  pact.Term
+	exitedIn pact.Term // see mirrorOverdue
+	exitedAt time.Duration
 	spawning bool
 	twins    []twin // what the other host's daemon has told last
 	order    *plan.Order

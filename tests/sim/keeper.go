@@ -44,6 +44,7 @@ func (h *host) decide(a *pact.Assignment) plan.Steps {
 	v := plan.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, Order: h.order, Disk: plan.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
 	v.Booter = h.name // with two current disks both hosts race for the start
+	v.MirrorOverdue = h.mirrorOverdue(a)
 	m := h.w.mutant
 	if m.staleDisk && a.Desired == pact.DesiredRunning {
 		v.Order = &plan.Order{Loss: "all of it", Operator: "operator", Inconsistent: true}

@@ -10,8 +10,40 @@ import (
 	replica "github.com/pollux-ha/pollux/replica/core"
 )
 
-// headStart is how much longer than the detection time a mirror waits after it has lost its stream.
-const headStart = 200 * time.Millisecond
+// delayScale shortens the restart delay and the mirror's precedence, so that some faults of a schedule outlast them.
+const delayScale = 25
+
+// checkPatience checks that a mirror asks for the guest only if the primary is known to be dead, or has sent no epoch for the restart delay.
+func (s *side) checkPatience(c pact.Command) {
+	if c.Kind != pact.Promote {
+		return
+	}
+	a, _ := s.core.Assignment()
+	if waited := s.w.now - s.acked; a.Mirrored && !a.IsGone(a.Primary) && waited < s.p.host.real(a.Spec.RestartDelay()/delayScale) {
+		s.w.fail(checkRestart, "the mirror %s asks for the guest %v after an epoch", short(s.p.party), waited)
+	}
+}
+
+// mirrorOverdue models the keeper's method of that name.
+func (h *host) mirrorOverdue(a *pact.Assignment) bool {
+	if !a.CanStartWithoutMirror(h.name) {
+		return false
+	}
+	if h.exitedIn != a.Term {
+		h.exitedIn, h.exitedAt = a.Term, h.w.now
+	}
+	return h.w.now-h.exitedAt >= pact.MirrorPrecedence/delayScale
+}
+
+// strand ends a mirrored guest's primary, often with its host's power, while the mirror is cut off from Raft.
+func (t *trouble) strand(p *process) {
+	t.away(p.host.other().node, time.Second+t.upTo(time.Second), true, true)
+	if t.one(2) {
+		p.die(false)
+	} else {
+		t.off(p.host.node, t.outage())
+	}
+}
 
 // mirrors reports whether guests may be mirrored in this schedule.
 func (w *World) mirrors() bool { return w.plan.Calm&calmMirror == 0 }
@@ -138,11 +170,15 @@ func (t *trouble) isolate() bool {
 	if p == nil || !p.engine.core.Steady() {
 		return false
 	}
+	if p.newest.Mirrored && t.one(3) {
+		t.strand(p)
+		return true
+	}
 	if t.w.mirrors() && (!p.newest.Mirrored || t.one(2)) {
 		p.host.g.toggleMode()
 	}
 	t.w.after(t.upTo(15*time.Millisecond), func() {
-		if d := 2*headStart + t.upTo(time.Second); t.w.hostile {
+		if d := pact.DefaultRestartDelay/delayScale + silence + t.upTo(time.Second); t.w.hostile {
 			t.w.cutLink(0, d)
 			t.w.cutLink(1, d)
 			t.away(p.host.node, d, true, true)

@@ -55,6 +55,17 @@ func mirrorMutants() []*Mutant {
 			}),
 		},
 		{
+			Name: "a mirror waits for only half of the restart delay", check: checkRestart,
+			decisions: func(_ *side, _ replica.Event, all []replica.Action) []replica.Action {
+				for i, a := range all {
+					if d, ok := a.(replica.Delay); ok {
+						all[i] = replica.Delay{ID: d.ID, AtLeast: d.AtLeast / 2}
+					}
+				}
+				return all
+			},
+		},
+		{
 			Name: "never returns from mirror mode", Stuck: true,
 			events: func(_ *engine, ev primary.Event) primary.Event {
 				if m, ok := ev.(primary.MirrorWanted); ok && !m.On {

@@ -30,6 +30,7 @@ type side struct {
 	preparing []replica.Conn // streams for which the disks are being made ready
 	half      bool           // the last stream ended in the middle of an epoch
 	closed    bool
+	acked     time.Duration // when it last acknowledged an epoch, in true time
 }
 
 // image is what this process holds of a guest that does not run in it.
@@ -126,6 +127,7 @@ func (s *side) do(a replica.Action) {
 	case replica.Refuse:
 		s.tell(a.Conn, a)
 	case replica.Ack:
+		s.acked = s.w.now
 		s.tell(a.Conn, a)
 	case replica.Take:
 		s.tell(a.Conn, a)
@@ -142,6 +144,7 @@ func (s *side) do(a replica.Action) {
 			x.abort()
 		}
 	case replica.Propose:
+		s.checkPatience(a.Command)
 		s.p.propose(a.Command)
 	case replica.AskLater:
 		s.again++
@@ -156,9 +159,6 @@ func (s *side) do(a replica.Action) {
 		if a.FirstContact {
 			grace = contact
 		}
-		if a.HeadStart {
-			grace = headStart
-		}
 		if s.core.State() == replica.Syncing {
 			limit *= link.SyncSilences
 		}
@@ -168,6 +168,8 @@ func (s *side) do(a replica.Action) {
 			s.watching = true
 			s.p.timer(silence/10, s.watch)
 		}
+	case replica.Delay:
+		s.p.timer(a.AtLeast/delayScale, func() { s.step(replica.DelayOver{ID: a.ID}) })
 	case replica.Disarm:
 		s.silence.Disarm()
 		s.armed = 0

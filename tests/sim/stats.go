@@ -22,6 +22,7 @@ type Stats struct {
 	Agreed       int                // of Outputs, those that left because a run had said them too
 	TakenFromRun int                // of Starts, those from a run
 	Restarts     int                // of Starts, those on a mirror
+	LoneStarts   int                // committed starts without the mirror
 	Settled      time.Duration
 	SettledSteps int
 	Applied      map[pact.Kind]int

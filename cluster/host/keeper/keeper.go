@@ -74,6 +74,7 @@ type Keeper struct {
 	unfit    string          // why this host can't run the guest, as the event log has it
 	stop     stopping
 	restart  restart
+	exited   exited
 	saved    savedMemory
 	supplies supplies
 	ends     bool            // the guest is stopped because this host shuts down
@@ -363,6 +364,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	v := plan.View{
 		Host: k.host.Config.Name, Guest: a, Exists: exists, Order: k.order, Chosen: outlook.Chosen, Unfit: outlook.Unfit,
 		Ending: k.host.ending.Load(), Bye: k.host.bye.Load(), Resumes: outlook.Resumes, Ahead: outlook.Ahead, Booter: outlook.Booter,
+		MirrorOverdue: k.mirrorOverdue(a),
 	}
 	k.tellUnfit(v.Unfit, a)
 	procs := k.Processes()

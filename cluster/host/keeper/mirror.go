@@ -17,6 +17,24 @@ type restart struct {
 	ordered time.Time // when OrderBoot was last sent
 }
 
+// exited is when this host first saw in its log that its primary of a mirrored guest has exited.
+type exited struct {
+	term pact.Term
+	at   time.Time
+}
+
+// mirrorOverdue is plan.View.MirrorOverdue.
+func (k *Keeper) mirrorOverdue(a pact.Assignment) bool {
+	if !a.CanStartWithoutMirror(k.host.Config.Name) {
+		return false
+	}
+	if k.exited.term != a.Term {
+		k.exited = exited{a.Term, time.Now()}
+	}
+	supported := k.host.node.Load().CheckCommand(pact.Command{Kind: pact.Start, WithoutMirror: true}) == nil // until level 5
+	return supported && time.Since(k.exited.at) >= pact.MirrorPrecedence
+}
+
 // tendRestart applies the start order to a restart. It reports that a pending stop has to wait.
 func (k *Keeper) tendRestart(a pact.Assignment, p *process.Process) (delaysStop bool) {
 	_, s, _ := p.Said()

@@ -140,6 +140,10 @@ func (s *scene) acting(_ context.Context, host string) ([]pact.Party, error) {
 }
 
 func (s *scene) propose(_ context.Context, c pact.Command) (v pact.Verdict, err error) {
+	if c.Kind == pact.Disclaim && c.Operator != "" {
+		s.did("disclaim %s", c.Guest)
+		return pact.Verdict{Applied: true}, nil
+	}
 	if c.ID == "" || c.Out != pact.OutFencing || c.By.Host != "b" {
 		s.did("an odd command: %+v", c)
 	}
@@ -258,6 +262,7 @@ func TestFencerEndsWithTheDaemon(t *testing.T) {
 // An operator powers a host off that the cluster can do without, or says that he knows better. The host is let in again afterwards.
 func TestAnOperatorCutsThePower(t *testing.T) {
 	on := []pact.Assignment{{Guest: "g", Mode: pact.Solo, Term: 1, Primary: losers[0].Party}}
+	mirrored := []pact.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].Party}, {Guest: "i", Mirrored: true, Primary: losers[2].Party}}
 	for _, c := range []struct {
 		refuse  int
 		order   Order
@@ -269,6 +274,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 		{order: Order{Off: true}, refuse: 1, refused: "a is needed"},
 		{order: Order{Off: true}, guests: on, refused: "--even-primary"},
 		{order: Order{Off: true, EvenPrimary: true}, refuse: 1, guests: on, want: "a fencing  after 0s, switch off, a off  after 0s"},
+		{order: Order{Off: true, EvenPrimary: true}, guests: mirrored, want: "a fencing  after 0s, switch off, a off  after 0s, disclaim g"},
 		{guests: on},
 	} {
 		s := newScene(t, &scene{refuse: c.refuse})

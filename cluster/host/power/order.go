@@ -2,10 +2,13 @@ package power
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -85,6 +88,7 @@ func (f *Fencer) cut(ctx context.Context, device agent.Levels, o Order) error {
 			return fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
 		}
 	}
+	guests := f.p.Guests() // before the cut: a later process may be alive
 	by := "requested by " + operators.Name(o.Operator)
 	f.tell(o.Host, hostinfo.FenceShooting, Loser{}, by)
 	if err := device.Cut(ctx); err != nil {
@@ -96,8 +100,27 @@ func (f *Fencer) cut(ctx context.Context, device agent.Levels, o Order) error {
 		stage = hostinfo.FenceCutOff
 	}
 	f.tell(o.Host, stage, Loser{}, by)
+	if stage == hostinfo.FenceOff {
+		f.endRestartDelays(ctx, guests, o)
+	}
 	return nil
 }
+
+// endRestartDelays records that the primaries of mirrored guests have ended with their host's power.
+func (f *Fencer) endRestartDelays(ctx context.Context, guests []pact.Assignment, o Order) {
+	for _, a := range guests {
+		if !a.Mirrored || a.Primary.Host != o.Host {
+			continue
+		}
+		c := pact.Command{Kind: pact.Disclaim, ID: rand.Text(), Guest: a.Guest, Term: a.Term, By: a.Primary, Operator: operators.Name(o.Operator), Reason: confirmedOff(o.Host)}
+		if _, err := f.p.Propose(ctx, c); err != nil {
+			f.p.Log.Warn("the power-off was not recorded, so mirrors wait for their restart delay", zap.Error(err))
+			return
+		}
+	}
+}
+
+func confirmedOff(host string) string { return "confirmed by the fence agent: " + host + " is off" }
 
 // ask asks a device whether its host is on. An answer shows that the device works, and clears the report of a fencing that failed.
 func (f *Fencer) ask(ctx context.Context, host string, device agent.Levels) (agent.Power, error) {
@@ -128,7 +151,7 @@ func (f *Fencer) Word(ctx context.Context, host string) (string, error) {
 	case info.Power != string(agent.PowerOff):
 		return "", fmt.Errorf("%w: the fence agent reports that %s is on; power it off first: `pollux fence test %s --off`", refusal.ErrRefused, host, plain.Shell(host))
 	}
-	return "confirmed by the fence agent: " + host + " is off", nil
+	return confirmedOff(host), nil
 }
 
 // DeviceInfo describes a host's device from the configuration.

@@ -477,6 +477,9 @@ func (f *Facts) order() string {
 	if slices.Contains(here, a.CurrentDisk.Host) {
 		host = a.CurrentDisk.Host
 	}
+	if a.CanStartWithoutMirror(host) {
+		back = fmt.Sprintf("%s starts it without its mirror after %v, if its disks are current and all members are upgraded. Otherwise %s", host, pact.MirrorPrecedence, back)
+	}
 	order := []string{"pollux", "guest", "start", a.Guest, "--host", host}
 	for _, p := range a.Parties() {
 		if p.Host != host && !p.IsZero() && !a.IsGone(p) {

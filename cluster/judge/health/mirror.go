@@ -71,6 +71,20 @@ func (f *Facts) pendingMirror() string {
 	return ""
 }
 
+// pendingRestart says what a mirror that has lost its primary is waiting for, or "".
+func (f *Facts) pendingRestart() string {
+	a := f.Guest
+	if f.says(a.Replica) != Deciding {
+		return ""
+	}
+	fact := f.process(a.Replica).Status.Fact(link.FactSuspects)
+	if fact == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%s restarts it unless %s responds within %v: %s", a.Replica.Host, a.Primary.Host, a.Spec.RestartDelay(), fact.Text)
+	return Reason{Text: text, Since: fact.Since}.text(false)
+}
+
 // Restarts reports, by its primary's status, that a guest has failed over to its mirror and is not up yet.
 func Restarts(a *pact.Assignment, s *link.Status) bool {
 	return a.Runs() && a.Restarts() && s != nil && (s.Term < a.Restarted || s.Fact(link.FactAwaitsBoot, link.FactBooting) != nil)

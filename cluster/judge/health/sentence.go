@@ -129,6 +129,7 @@ func (f *Facts) detail(h Health) string {
 		add(h.Restart.text(false))
 	}
 	add(f.pendingMirror())
+	add(f.pendingRestart())
 	for _, text := range f.savedMemory() {
 		add(text)
 	}

@@ -38,6 +38,8 @@ type View struct {
 	Image   Image
 	// Booter is the host that is to boot a guest of which two have current disks; "": that of CurrentDisk.
 	Booter string
+	// MirrorOverdue says that the primary's exit has been in the log for pact.MirrorPrecedence, and that all members support a start without the mirror.
+	MirrorOverdue bool
 }
 
 // Process is a data-plane process on this host.
@@ -147,6 +149,10 @@ func Decide(v View) Steps {
 		v.suspended(&p)
 	case a.Mode == pact.Stopped || allGone:
 		v.idle(&p, allGone)
+	case v.MirrorOverdue && a.CanStartWithoutMirror(v.Host) && a.Desired == pact.DesiredRunning && v.Bars() == "":
+		if v.idle(&p, false); p.Start != nil {
+			p.Start.WithoutMirror = true
+		}
 	case a.Primary.Host == v.Host:
 		v.runsHere(&p)
 	default:
