@@ -11,7 +11,7 @@ import (
 )
 
 // delayScale shortens the restart delay and the mirror's precedence, so that some faults of a schedule outlast them.
-const delayScale = 25
+const delayScale = 50
 
 // checkPatience checks that a mirror asks for the guest only if the primary is known to be dead, or has sent no epoch for the restart delay.
 func (s *side) checkPatience(c pact.Command) {
@@ -170,7 +170,7 @@ func (t *trouble) isolate() bool {
 	if p == nil || !p.engine.core.Steady() {
 		return false
 	}
-	if p.newest.Mirrored && t.one(3) {
+	if p.newest.Mirrored && t.one(5) {
 		t.strand(p)
 		return true
 	}
@@ -178,7 +178,7 @@ func (t *trouble) isolate() bool {
 		p.host.g.toggleMode()
 	}
 	t.w.after(t.upTo(15*time.Millisecond), func() {
-		if d := pact.DefaultRestartDelay/delayScale + silence + t.upTo(time.Second); t.w.hostile {
+		if d := pact.DefaultRestartDelay/delayScale + 2*silence + t.upTo(time.Second); t.w.hostile {
 			t.w.cutLink(0, d)
 			t.w.cutLink(1, d)
 			t.away(p.host.node, d, true, true)
