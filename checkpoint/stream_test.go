@@ -182,6 +182,8 @@ func TestMessages(t *testing.T) {
 		&Ack{Epoch: 5, Digest: Digest{15: 1}},
 		&Durable{Epoch: 5},
 		&Heartbeat{Term: 9, Sequence: 1 << 40},
+		&BlockQuery{}, &BlockQuery{ID: 1, Disk: 2, BlockRange: BlockRange{1 << 44, 512}, Kind: 3, Own: 4, Other: 5},
+		&BlockReply{ID: 1, Damaged: true}, &BlockReply{ID: 2, Verified: true, Data: []byte("block")},
 		&HigherTerm{Term: 10},
 		&DiskDigests{Disk: 1, ChunkBytes: 65536, First: 3, Zeros: 1 << 33, Digests: []Digest{{1}, {2}}, Last: true},
 		&Received{Frames: []Frame{{Epoch: 5, NIC: 0, Data: []byte("frame")}, {Epoch: 6, NIC: 1, Data: []byte("another")}}},

@@ -195,7 +195,10 @@ func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
 	return epoch, err
 }
 
-var _ store.Dated = (*link.BackupDisk)(nil)
+var (
+	_ store.Dated       = (*link.BackupDisk)(nil)
+	_ store.Suspectable = (*link.BackupDisk)(nil)
+)
 
 // targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
 func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {

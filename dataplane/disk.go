@@ -56,7 +56,7 @@ func (p *process) diskError(e vmm.DiskError) (hold bool) {
 	first := !p.diskFailed
 	p.diskFailed = true
 	p.mu.Unlock()
-	hold = engine != nil && applied.Mode == pact.Protected
+	hold = engine != nil && applied.Mode == pact.Protected && !errors.Is(e, errNotReplicated)
 	if first {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": e.Error()})
 	}

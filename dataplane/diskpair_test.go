@@ -51,6 +51,9 @@ func TestDisksOfAPair(t *testing.T) {
 		return len(a.status.SuspectDisks) == 1 && a.status.SuspectDisks[0].Healed > 0
 	})
 
+	if _, err := b.p.store.RefreshTracking(t.Context(), time.Now()); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := there.File.WriteAt([]byte("rotten"), at+100_000); err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/run"
 	"github.com/pollux-ha/pollux/replica/store"
 )
@@ -154,6 +155,9 @@ func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 			e := p.roles.Engine()
 			if e == nil {
 				return errors.New("this process does not run the guest")
+			}
+			if disk.Damaged(offset, int64(len(b)), cbt.Unreadable) {
+				return errNotReplicated
 			}
 			return e.FetchBlocks(p.cfg.Spec.DiskIndex(number), b, offset)
 		},

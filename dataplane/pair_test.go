@@ -128,7 +128,7 @@ func (r *raft) tell() {
 		_ = m.conn.Send(link.Message{Assignment: &a})
 		for other, o := range r.procs {
 			if other != party && o.hello != nil {
-				_ = m.conn.Send(link.Message{Peer: &link.Peer{Party: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, link.ReadsPatches)}})
+				_ = m.conn.Send(link.Message{Peer: &link.Peer{Party: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, link.ReadsPatches), Queries: true}})
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (p *process) follows() []string {
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
-	all = append(all, link.OrderExport, link.OrderAhead, link.RunsBeside, link.ReadsPatches)
+	all = append(all, link.OrderExport, link.OrderAhead, link.RunsBeside, link.ReadsPatches, link.AnswersQueries)
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
@@ -324,6 +324,7 @@ func (p *process) status() link.Status {
 	s.SlowDiskMs = p.slowDisks(fencing.Boot()).Milliseconds()
 	s.LogTrouble = logging.Stderr().Trouble()
 	p.tellRoom(&s, fencing.Boot())
+	p.tellDamage(&s)
 	p.tellLife(&s)
 	p.tellNICs(&s)
 	p.backups.tell(&s)

@@ -104,6 +104,8 @@ type Config struct {
 	Disks func() []Disk
 	// Record says what was written to them since the replica's had the same. Nil: they are always compared as a whole.
 	Record Record
+	// Checksums may be nil: this host's disks then count as good.
+	Checksums Checksums
 	// Boot is the digest of what the guest boots from (checkpoint.BootDigest).
 	Boot checkpoint.Digest
 	// Console takes what the guest wrote to its console, when it may be seen. Nil drops it.
@@ -146,7 +148,7 @@ type Config struct {
 	WriteBytes     int // disk writes of one epoch that end it; four times as many stop the guest
 	CachePages     int // of the encoder
 	ScrubPages     int // a second, that are compared with the replica's; negative: none
-	ScrubBytes     int // of disks a second, the same
+	ScrubBytes     int // of disks a second, the same; large disks get more
 
 	// Now is a clock that never steps and counts suspends. It is never 0.
 	Now func() time.Duration

@@ -3,6 +3,7 @@ package lockstep
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -36,6 +37,8 @@ type repairs struct {
 	pages mend.Pages
 	reads mend.Reads
 	looks mend.Looks
+
+	connected uint64 // the stream that Config.Checksums has
 }
 
 // Damaged takes a page of guest memory that can't be read, from Config.OnMemoryFault of the machine.
@@ -232,6 +235,12 @@ func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	}
 	if !r.comparable() {
 		return nil
+	}
+	if c := e.cfg.Checksums; c != nil && m.Differs { // a replica of an earlier release asks for whatever differs
+		m.Ranges = slices.DeleteFunc(m.Ranges, func(b checkpoint.BlockRange) bool { return c.Doubts(int(m.Disk), b.Offset, int64(b.Bytes)) })
+		if len(m.Ranges) == 0 {
+			return nil
+		}
 	}
 	bytes, err := r.looks.Lost(m, disks[m.Disk].Size())
 	if err != nil {

@@ -53,7 +53,7 @@ func (x *session) blocks(m *checkpoint.BlocksWanted) error {
 	return nil
 }
 
-// compareBlocks compares ranges of a disk with the primary's sums, as of the newest epoch. Ranges that differ are sent
+// compareBlocks compares ranges of a disk with the primary's sums, as of the newest epoch. Those that are bad here are sent
 // again, in order with the guest's writes.
 func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 	s := x.s
@@ -86,4 +86,13 @@ func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 		}
 	})
 	return nil
+}
+
+// exchange passes a BlockQuery or a BlockReply to the store.
+func (x *session) exchange(m checkpoint.Message) {
+	if q, ok := m.(*checkpoint.BlockQuery); ok && q.Bytes == 0 {
+		x.s.cfg.Disks.Connect(func(m checkpoint.Message) { _ = x.write(m) }, x.gone) // an error ends the stream's reader, too
+		return
+	}
+	x.s.cfg.Disks.Receive(m)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -46,8 +47,8 @@ func TestBlocksCopy(t *testing.T) {
 	}
 }
 
-// The sums of a disk speak of their epoch, though writes of later ones follow at once. What differs or can't be told from
-// zeros is asked for again.
+// The sums of a disk speak of their epoch, though writes of later ones follow at once. A block that contradicts its checksum
+// is asked for again from a primary that answers no queries.
 func TestDiskScrubFindsAChange(t *testing.T) {
 	r := newRig(t)
 	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
@@ -78,14 +79,19 @@ func TestDiskScrubFindsAChange(t *testing.T) {
 	if _, err := r.store.Mark(); err != nil { // and compared
 		t.Fatal(err)
 	}
-	if _, err := r.store.Disks()[0].WriteAt([]byte{1}, 700_000); err != nil {
+	const rotten = 10 * checkpoint.MaxBlockBytes
+	_, err := r.store.Disks()[0].WriteAt([]byte{0}, rotten)
+	if _, failed := r.store.RefreshTracking(t.Context(), time.Now()); err != nil || failed != nil {
+		t.Fatal(err, failed)
+	}
+	if _, err := r.store.Disks()[0].File.WriteAt([]byte{1}, rotten); err != nil {
 		t.Fatal(err)
 	}
 	sums(49) // of an epoch that is over
 	write(52)
 	sums(52)
 	m := expect[*checkpoint.BlocksLost](p)
-	if !m.Differs || len(m.Ranges) != 1 || m.Ranges[0].Offset != checkpoint.MaxBlockBytes {
+	if !m.Differs || len(m.Ranges) != 1 || m.Ranges[0].Offset != rotten {
 		t.Errorf("%+v", m)
 	}
 	if err := p.w.Write(&checkpoint.BlockSums{Epoch: 52, Disk: 1, Ranges: []checkpoint.BlockSum{checkpoint.SumBlocks(0, disk[:512])}}); err != nil {

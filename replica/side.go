@@ -33,6 +33,8 @@ type Disks interface {
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
 	Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
 	Freeze(keep func(disk int, offset, n int64) bool) (wait func() error)
+	Connect(send func(checkpoint.Message), closed <-chan struct{})
+	Receive(checkpoint.Message)
 	Base() checkpoint.BaseID
 	TakeBase(checkpoint.BaseID) bool
 }

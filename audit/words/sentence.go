@@ -264,6 +264,7 @@ func fault(e *event) string {
 	return e.by("what", map[string]string{
 		"":             "[{guest} on ]{member}: {what:text}[ ({network})][ (to {.member})][: {reason:text}]",
 		"disk":         "a disk of {guest} failed on {member}[: {reason:text}]",
+		"disk-data":    "{guest} has damaged data on {member}[: {reason:text}]",
 		"memory":       "a memory page of {guest} is damaged on {member}",
 		"link":         "the link of {guest} from {member}[ to {address}] is {state}[: {reason:text}]",
 		"room":         "{guest} is out of disk space on {member}[: {reason:text}]",
@@ -279,6 +280,7 @@ func heal(e *event) string {
 		"":               "[{guest} on ]{member}[: {what:text}][: {reason:text}]",
 		"disk":           "a disk read error of {guest} on {member} was repaired from the replica[: {reason:text}]",
 		"memory":         "a damaged page of {guest} on {member} was repaired from the replica",
+		"disk-data":      "data of {guest} on {member} was repaired from the other host[: {reason:text}]",
 		"replica-memory": "{member} replaced pages of the replica of {guest}[: {reason:text}]",
 		"replica-disk":   "{member} replaced blocks of the replica of {guest}[: {reason:text}]",
 		"link":           "the link of {guest} from {member}[ to {address}] works again",

@@ -73,6 +73,7 @@ const (
 	BondDegraded = "bond-degraded" // a bond lacks a NIC or a link
 
 	DiskSuspect    = "disk-suspect"     // reads have failed
+	DiskDamaged    = "disk-damaged"     // data could not be repaired
 	DiskSlow       = "disk-slow"        //
 	RoomShort      = "room-short"       // a file system is full, or soon will be
 	StateRoomShort = "state-room-short" // the one of a state directory
@@ -177,6 +178,7 @@ var kinds = map[string]kind{
 	BondDegraded: {Careful, "a-bond-is-degraded"},
 
 	DiskSuspect:    {Careful, "a-disk-is-suspect"},
+	DiskDamaged:    {Act, "disk-data-is-damaged"},
 	DiskSlow:       {Careful, "a-disk-is-slow"},
 	RoomShort:      {Careful, "a-file-system-is-about-to-be-full"},
 	StateRoomShort: {Act, "state_dir-is-full"},

@@ -12,7 +12,7 @@ import (
 
 // A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
 // gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData or StreamMemory. The daemon answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
+// behind it if its kind is StreamData, StreamMemory or StreamSuspect. The daemon answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
 // BackupStreams is among the orders that a process follows if it takes a connection for a backup.
 const BackupStreams = "backup-streams"
@@ -42,6 +42,8 @@ const (
 	StreamPast     // the point in time has passed, and includes the epoch Bytes
 	StreamInode    // Offset is the inode number of its file
 	StreamClone    // clone the first piece of Bytes from Offset on. The answer is the offset after it
+	// StreamSuspect comes before the first StreamEnd, and its data says what is damaged. An earlier daemon fails the backup.
+	StreamSuspect
 )
 
 // StreamMax is how many bytes of data a message has at most.
@@ -187,7 +189,7 @@ func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if err := binary.Read(r.conn, binary.LittleEndian, &h); err != nil {
 		return h, nil, err
 	}
-	if h.Kind != StreamData && h.Kind != StreamMemory {
+	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect {
 		return h, nil, nil
 	}
 	if h.Bytes < 0 || h.Bytes > StreamMax {

@@ -70,6 +70,8 @@ type Peer struct {
 	Crowded bool `json:"crowded,omitempty"`
 	// Patches says that it follows ReadsPatches.
 	Patches bool `json:"patches,omitempty"`
+	// Queries says that it follows AnswersQueries.
+	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode.
 	Mirrors bool `json:"mirrors,omitempty"`
 	// Silent says that its daemon does not respond.
@@ -83,7 +85,7 @@ func (p Peer) Same(o Peer) bool {
 
 // Equal reports that two are the same, and that the same is said of them.
 func (p Peer) Equal(o Peer) bool {
-	return p.Same(o) && p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Mirrors == o.Mirrors && p.Silent == o.Silent
+	return p.Same(o) && p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent
 }
 
 // Addresses are all of them, in the operator's order.

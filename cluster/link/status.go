@@ -65,6 +65,8 @@ type Status struct {
 	ScribeGone bool `json:"scribe_gone,omitempty"`
 	// SuspectDisks are those of this host's that have failed under the guest.
 	SuspectDisks []DiskHealth `json:"suspect_disks,omitempty"`
+	// DiskDamage lists what could not be repaired in this host's copy, by disk.
+	DiskDamage []DiskDamage `json:"disk_damage,omitempty"`
 	// SlowDiskMs is how long an operation on the guest's disks or journal here has taken, in the last seconds and where
 	// that is too long.
 	SlowDiskMs int64 `json:"slow_disk_ms,omitempty"`

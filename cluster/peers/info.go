@@ -29,6 +29,8 @@ type ProcessInfo struct {
 	Crowded bool `json:"crowded,omitempty"`
 	// Patches says that it follows link.ReadsPatches. Until level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
+	// Queries says that it follows link.AnswersQueries. Until level 5: it may not.
+	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode. Until level 4: it may not.
 	Mirrors bool `json:"mirrors,omitempty"`
 	// AgeSeconds is how long ago it was started.

@@ -307,6 +307,9 @@ func guestDetails(w io.Writer, g *console.Guest) {
 		if s.Confinement != "" {
 			fmt.Fprintf(w, "  confinement: %s\n", s.Confinement)
 		}
+		for _, d := range s.DiskDamage {
+			fmt.Fprintln(w, " ", d)
+		}
 		for _, d := range s.SuspectDisks {
 			fmt.Fprintf(w, "  disk %d is suspect: %d reads failed, %d served by the replica; last error: %s\n", d.Disk, d.Errors, d.Healed, d.Reason)
 		}

@@ -50,6 +50,12 @@ type Fixed interface{ Fixed() bool }
 // span is a range of a disk, in bytes.
 type span struct{ from, to int64 }
 
+// request is a range to copy.
+type request struct {
+	disk int
+	span
+}
+
 func (f *Fill) disksDone() bool {
 	for i := range f.disks {
 		d := &f.disks[i]
@@ -156,6 +162,10 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 		*buf = make([]byte, n)
 	}
 	equal, err := c.matches(file, r.from, (*buf)[:n])
+	var parts []span
+	if !equal {
+		parts, err = f.salvage(disk, r, err)
+	}
 	if err != nil {
 		return false, fmt.Errorf("compare disk %d at %d: %w", disk, r.from, err)
 	}
@@ -165,13 +175,13 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d.compared(1)
-	switch last := len(d.todo) - 1; {
-	case equal:
-		f.left -= min(f.left, uint64(n))
-	case last >= 0 && d.todo[last].to == r.from && r.to-d.todo[last].from <= copySpan:
-		d.todo[last].to = r.to
-	default:
-		d.todo = append(d.todo, r)
+	f.left -= min(f.left, uint64(n)-length(parts))
+	for _, r := range parts {
+		if last := len(d.todo) - 1; last >= 0 && d.todo[last].to == r.from && r.to-d.todo[last].from <= copySpan {
+			d.todo[last].to = r.to
+		} else {
+			d.todo = append(d.todo, r)
+		}
 	}
 	return true, nil
 }
@@ -214,10 +224,6 @@ func (d *diskFill) compared(n uint64) {
 // CopyDisks has the workers of the disks copy one range each, and reports whether it did. full: the running epoch has no room for more, so only
 // what was asked for and forgotten is asked for again.
 func (f *Fill) CopyDisks(full bool) bool {
-	type request struct {
-		disk int
-		span
-	}
 	var ask []request
 	f.mu.Lock()
 	now := f.cfg.Now()
@@ -225,7 +231,7 @@ func (f *Fill) CopyDisks(full bool) bool {
 		d := &f.disks[i]
 		if len(d.jobs) > 0 && now-f.touched > copyPatience {
 			for _, j := range d.jobs { // forgotten, by an I/O error or a drained worker
-				ask = append(ask, request{i, j})
+				ask, f.stalled = append(ask, request{i, j}), append(f.stalled, request{i, j})
 			}
 			f.touched = now
 		}

@@ -49,6 +49,8 @@ type Config struct {
 	Pages     int    // with content that travel in one epoch
 	DisksOnly bool   // the replica is to be a mirror
 	Now       func() time.Duration
+	// Salvage gets each range before it is copied, and the error if it is unreadable. It returns the parts to leave out. It may be nil.
+	Salvage func(disk int, offset, n int64, readErr error) (skip []checkpoint.BlockRange, err error)
 }
 
 // Fill is one synchronization. One goroutine calls Copy and CopyDisks, again and again; captures and the stream's receiver call the rest.
@@ -57,10 +59,11 @@ type Fill struct {
 	ram  *memory.RAM
 	wake chan struct{}
 
-	// These three are the copying goroutine's own.
-	watched int     // the machine records what is written to the pages before this one
-	hole    pageRun // found in the RAM file by the newest copy
-	used    pageRun // the memory behind that hole
+	// These are the copying goroutine's own.
+	watched int       // the machine records what is written to the pages before this one
+	hole    pageRun   // found in the RAM file by the newest copy
+	used    pageRun   // the memory behind that hole
+	stalled []request // copies that were asked for again
 
 	// A vCPU's thread takes the mutex in every pause, so nobody copies, reads or waits while holding it. It is taken after the Engine's.
 	mu       sync.Mutex
@@ -124,6 +127,9 @@ func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
 	}
 	pages, err := f.copyPages()
 	if err != nil {
+		return false, err
+	}
+	if err := f.salvageStalled(); err != nil {
 		return false, err
 	}
 	compared, err := f.compareOne(buf)

@@ -17,17 +17,41 @@ const (
 	holeBytes = 64 << 20
 	// lostMost bounds how many bytes a replica may ask for again at once. It is never given more than it was sent sums of.
 	lostMost = 2 * holeBytes
+	// passTime is the goal for a pass over all disks. The rest of 30 days is for resyncs and other interruptions.
+	passTime = 25 * 24 * time.Hour
+	// maxStepBytes limits the data of one step, which stays in memory until its epoch ends.
+	maxStepBytes = 48 << 20
+	// idleWait is how long a step waits for an idle guest to end an epoch.
+	idleWait = 2 * time.Second
 )
 
 // DiskScrub goes through the disks at a low rate: a sector that has gone bad is found before the guest needs it, and so is one that holds something else
 // than the replica's.
 type DiskScrub struct {
-	Disks []fill.Disk
-	Bytes int // a second
+	Disks   []fill.Disk
+	Bytes   int           // a second, or more if passTime needs it
+	Elapsed time.Duration // since the last step
 
 	disk int
 	at   int64
 }
+
+// Resume continues an earlier scrub.
+func (d *DiskScrub) Resume(disk int, offset int64) { d.disk, d.at = disk, max(offset, 0) }
+
+func (d *DiskScrub) usualStep() int64 { return int64(d.Bytes) / int64(time.Second/DiskScrubEvery) }
+
+// neededStep is the share of a pass that is due after Elapsed, in whole blocks.
+func (d *DiskScrub) neededStep() int64 {
+	var total float64
+	for _, disk := range d.Disks {
+		total += float64(disk.Size())
+	}
+	return int64(min(total*d.Elapsed.Seconds()/passTime.Seconds(), maxStepBytes)) &^ (checkpoint.MaxBlockBytes - 1)
+}
+
+// Overdue reports whether the epoch that the last step waits for should be ended.
+func (d *DiskScrub) Overdue() bool { return d.Elapsed >= idleWait || d.neededStep() > d.usualStep() }
 
 // Next returns the range that is read next; n is 0 where there is nothing to read yet.
 func (d *DiskScrub) Next() (disk int, offset, n int64) {
@@ -39,7 +63,7 @@ func (d *DiskScrub) Next() (disk int, offset, n int64) {
 		d.disk, d.at = d.disk+1, 0 // what nobody writes can't be sent again, either
 		return 0, 0, 0
 	}
-	n = int64(d.Bytes) / int64(time.Second/DiskScrubEvery)
+	n = max(d.usualStep(), d.neededStep())
 	if s, ok := file.(fill.Sparse); ok {
 		n += min(s.NextData(d.at)-d.at, holeBytes)
 	}

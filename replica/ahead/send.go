@@ -150,6 +150,7 @@ func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
 // compare has a chunk sent unless the other host's has that digest; nil: it has zeros.
 func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoint.Digest) error {
 	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[number])-at)]
+	x.s.Verify(int(number), at) // while the present replica can still repair it
 	if n, err := d.ReadAt(b, at); n < len(b) {
 		return fmt.Errorf("read disk %d at %d: %w", number, at, err)
 	}

@@ -19,6 +19,7 @@
 // The file (integers little endian; each sector of 512 bytes has a CRC32C of its own):
 //
 //	0      header   magic "PXDC", format, CRC, area, generation, base, identity of the disks
+//	512    exit     a time without a CRC, from the daemon (cbt.NoteExit)
 //	4096   stamp    magic "PXDS", closed, CRC, time, counts of block devices: nobody but this program wrote to the disks until then
 //	8192   2 areas  in turn: generation, number, CRC and 62 words of a bitmap of regions
 package changes

@@ -199,7 +199,13 @@ func (r *Record) readStamp() error {
 	}
 	last := time.Unix(0, int64(binary.LittleEndian.Uint64(b[16:])))
 	if binary.LittleEndian.Uint32(b[4:]) == 0 {
+		stamp := last
 		last = last.Add(stampSlack)
+		for _, exit := range r.cfg.Exits {
+			if exit.After(stamp) && exit.Before(last) {
+				last = exit
+			}
+		}
 	}
 	if r.cfg.Devices != ([16]byte{}) && (r.cfg.Uncounted || [16]byte(b[24:40]) != r.cfg.Devices) {
 		return errors.New("it can't be determined whether a block device of this host was changed since a guest used it")

@@ -35,6 +35,8 @@ type Config struct {
 	Identity [16]byte
 	// Last says when one of the disks was written to last.
 	Last
+	// Exits are times that no earlier holder of the disks has outlived, such as the host's boot. They shorten stampSlack.
+	Exits []time.Time
 	// Doubt says why the record can't be trusted, whatever it holds; empty: there is no doubt.
 	Doubt string
 	// Now is the clock that Written goes by; nil: time.Now.

@@ -43,6 +43,12 @@ type Dated interface {
 	AsOf(time.Time)
 }
 
+// Suspectable is a Target that records that the backup has damaged data.
+type Suspectable interface {
+	// MarkSuspect is called at most once, before the first Sync of any disk.
+	MarkSuspect(what string) error
+}
+
 // BackupOptions are all optional.
 type BackupOptions struct {
 	// Baseline enables changed block tracking. It returns the checksums of a disk's previous backup, or nil for a full one.
@@ -127,7 +133,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 			return total, fmt.Errorf("allocate the backup of disk %d: %w", i, err)
 		}
 	}
-	for _, step := range []func() error{b.plan, o.Before, b.awaitCommitted, b.setPointInTime, b.copy, b.finish} {
+	for _, step := range []func() error{b.plan, o.Before, b.awaitCommitted, b.setPointInTime, b.copy, b.markSuspect, b.finish} {
 		if step == nil {
 			continue
 		}
@@ -146,7 +152,7 @@ func (b *backup) add(disk *Disk, to Target) (err error) {
 	if err != nil {
 		return err
 	}
-	d.pass = disk.tracker.NewPass(disk, d.baseline == nil)
+	d.pass = b.s.newPass(disk, d.baseline == nil, nil)
 	d.view = b.newView(disk, size, d.pass.Needed())
 	if b.disks = append(b.disks, d); d.pass.Size() != size {
 		return errors.New("it was resized: run the command again")
@@ -271,6 +277,23 @@ func (d *diskBackup) Data(data []byte, offset int64) error {
 	}
 	first, end := cbt.Blocks(offset, int64(len(data)))
 	d.b.advance(end - first)
+	return nil
+}
+
+// markSuspect ignores a corrupt block that was not read: the previous backup has its good content.
+func (b *backup) markSuspect() error {
+	for _, d := range b.disks {
+		to, ok := d.Target.(Suspectable)
+		damage := slices.DeleteFunc(d.view.disk.Damage(), func(o cbt.Damage) bool {
+			return d.pass.Mismatches == 0 && o.Kind != cbt.Conflict && o.Kind != cbt.Lost
+		})
+		switch name := filepath.Base(d.view.disk.Name()); {
+		case ok && len(damage) > 0:
+			return to.MarkSuspect(fmt.Sprintf("%s, %v", name, damage[0]))
+		case ok && d.pass.Mismatches > 0: // the guest has overwritten it since
+			return to.MarkSuspect(name)
+		}
+	}
 	return nil
 }
 

@@ -3,7 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io"
+	"syscall"
 
 	"github.com/zeebo/xxh3"
 
@@ -29,7 +29,10 @@ func (s *Store) Digests(there *checkpoint.DiskChanges, send func(*checkpoint.Dis
 }
 
 // unlessHung waits for fn, but not for a disk that hangs.
-func (s *Store) unlessHung(fn func() error) error {
+func (s *Store) unlessHung(fn func() error) error { return s.unlessHungOr(nil, fn) }
+
+// unlessHungOr also stops waiting when closed is closed.
+func (s *Store) unlessHungOr(closed <-chan struct{}, fn func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- fn() }()
 	select {
@@ -37,6 +40,8 @@ func (s *Store) unlessHung(fn func() error) error {
 		return err
 	case <-s.w.hung:
 		return s.w.failure()
+	case <-closed:
+		return ErrClosed
 	}
 }
 
@@ -54,7 +59,8 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 		d, size := s.watch.File(disk), sizes[i]
 		chunks := uint64(size+ChunkBytes-1) / ChunkBytes
 		m := &checkpoint.DiskDigests{Disk: uint8(i), ChunkBytes: ChunkBytes}
-		var data int64 // where the next data of a sparse file begins
+		unreadable := 0 // chunks in a row
+		var data int64  // where the next data of a sparse file begins
 		for c := uint64(0); c < chunks; {
 			at := int64(c) * ChunkBytes
 			if here != nil && !here.Has(i, at/int64(here.RegionBytes)) {
@@ -86,10 +92,14 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 				m.Digests = append(m.Digests, zero)
 				c++
 			default:
-				if k, err := d.ReadAt(buf[:n], at); err != nil && (!errors.Is(err, io.EOF) || int64(k) < n) {
+				// An unreadable chunk gets the digest of no data, so the primary overwrites it.
+				chunk, err := readRange(d, at, buf[:n])
+				if unreadable++; err == nil {
+					unreadable = 0
+				} else if disk.ReadOnly || !errors.Is(err, syscall.EIO) || unreadable > maxUnreadable {
 					return fmt.Errorf("read disk %s for its digests: %w", disk.Name(), err)
 				}
-				m.Digests = append(m.Digests, digest(buf[:n]))
+				m.Digests = append(m.Digests, digest(chunk))
 				giveWay()
 				c++
 			}

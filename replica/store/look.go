@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"sync"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // Look reads a range of a disk as of what has been committed until now, and nothing later. It returns at once; wait has
@@ -49,26 +50,29 @@ func readRange(d io.ReaderAt, offset int64, data []byte) ([]byte, error) {
 	return nil, err
 }
 
-// Compare finds the ranges of a disk that do not match their sums, and those that can't be read, as of what has been
-// committed until now. Like Look, it returns at once.
+// Compare is the replica's part of the scrub. It compares ranges with the primary's sums as of what has been committed until
+// now, and like Look returns at once. wait verifies and repairs them, and returns what the primary is to send again: ranges
+// that differ and are known to be bad here, and unreadable ones.
 func (s *Store) Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error)) {
 	var differ, unreadable []checkpoint.BlockRange
+	var found []cbt.Damage
 	done := s.w.read(func() {
 		if disk >= len(s.w.disks) {
 			return // it has been detached meanwhile
 		}
 		for _, r := range sums {
-			same, err := holds(s.w.disks[disk], r)
-			switch {
-			case err != nil:
+			more, err := differences(s.w.disks[disk], r)
+			if found = append(found, more...); err != nil {
 				unreadable = append(unreadable, r.BlockRange)
-			case !same:
-				differ = append(differ, r.BlockRange)
 			}
 		}
 	})
 	return func() ([]checkpoint.BlockRange, []checkpoint.BlockRange, error) {
-		if err := done(); err != nil {
+		err := done()
+		if d := s.writable(disk); d != nil && err == nil {
+			err = s.unlessHungOr(s.w.stopped, func() error { differ = s.scrubCompared(d, sums, found); return nil })
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 		return differ, unreadable, nil
@@ -77,23 +81,28 @@ func (s *Store) Compare(disk int, sums []checkpoint.BlockSum) (wait func() (diff
 
 var scrubBuffers = sync.Pool{New: func() any { return new([checkpoint.MaxBlockBytes]byte) }}
 
-// holds says whether a range is what its sum says. A hole is not read.
-func holds(d file, r checkpoint.BlockSum) (bool, error) {
+// differences returns the parts of a range that are not what its sum says. A hole is not read.
+func differences(d file, r checkpoint.BlockSum) (found []cbt.Damage, err error) {
 	buf := scrubBuffers.Get().(*[checkpoint.MaxBlockBytes]byte)
 	defer scrubBuffers.Put(buf)
-	if !r.Zero {
-		data, err := readRange(d, r.Offset, slices.Grow(buf[:0], r.Bytes)[:r.Bytes])
-		return err == nil && checkpoint.SumBlocks(r.Offset, data) == r, err
-	}
-	for at, end := r.Offset, r.Offset+int64(r.Bytes); at < end; {
-		if at = d.NextData(at); at >= end {
-			break
+	for at, end := r.Offset, r.Offset+int64(r.Bytes); at < end; at += checkpoint.MaxBlockBytes {
+		if r.Zero {
+			if at = d.NextData(at); at >= end {
+				break
+			}
 		}
 		data, err := readRange(d, at, buf[:min(end-at, checkpoint.MaxBlockBytes)])
-		if err != nil || !blockfile.IsZero(data) {
-			return false, err
+		if err != nil {
+			return nil, err
 		}
-		at += int64(len(data))
+		diff := cbt.Damage{Offset: at, Bytes: int64(len(data)), Kind: cbt.Conflict, Own: xxh3.Hash(data), Other: r.Sum}
+		if r.Zero {
+			clear(data)
+			diff.Other = xxh3.Hash(data)
+		}
+		if diff.Own != diff.Other {
+			found = append(found, diff)
+		}
 	}
-	return true, nil
+	return found, nil
 }

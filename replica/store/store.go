@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/replica/changes"
 	"github.com/pollux-ha/pollux/replica/journal"
@@ -46,6 +47,8 @@ type Config struct {
 	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
+	// OnDamage is told of each range that was repaired, or newly listed as damaged. It may be nil.
+	OnDamage func(disk int, damage cbt.Damage, repaired bool)
 }
 
 // DiskConfig is one disk.
@@ -90,6 +93,11 @@ type Store struct {
 	promoting atomic.Pointer[time.Time] // since when a failover waits for the disks
 	term      atomic.Uint64             // of the last Commit
 
+	peer      atomic.Pointer[peer]
+	answering atomic.Int32 // queries of the peer
+	rechecks  rechecks
+	onDamage  func(disk int, damage cbt.Damage, repaired bool)
+
 	w     *worker
 	watch Watch
 
@@ -99,7 +107,7 @@ type Store struct {
 
 // Open opens and locks all disks and replays the journal. ctx bounds the wait for a predecessor.
 func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
-	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes}
+	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes, onDamage: cfg.OnDamage}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.closeFiles())

@@ -15,7 +15,7 @@ import (
 // Scanned is the result of a pass over the disks.
 type Scanned struct {
 	ReadBytes int64
-	// Mismatches counts blocks that had changed without the tracking's knowledge.
+	// Mismatches counts blocks that contradict their checksum, and could not be repaired.
 	Mismatches int64
 	// Untracked says why a disk has no changed block tracking.
 	Untracked error
@@ -76,7 +76,7 @@ func (s *Store) RefreshTracking(ctx context.Context, now time.Time) (total Scann
 			continue
 		}
 		// No sync is needed: data that is mistaken for a hole only stays without a checksum.
-		pass := d.tracker.NewPass(d, d.tracker.CompareDue(now))
+		pass := s.newPass(d, d.tracker.CompareDue(now), nil)
 		if failed := pass.Refresh(ctx, pace); failed != nil {
 			err = errors.Join(err, fmt.Errorf("disk %d: %w", d.number, failed))
 		}

@@ -165,7 +165,7 @@ func TestIncrementalBackupsReadWhatChanged(t *testing.T) {
 	}
 }
 
-func TestFullComparisonCorrectsTheTracking(t *testing.T) {
+func TestFullComparisonKeepsTheChecksum(t *testing.T) {
 	x := newTracked(t, 4)
 	x.reads(4)
 	x.tamper(x.disk().Name(), 0)
@@ -174,8 +174,9 @@ func TestFullComparisonCorrectsTheTracking(t *testing.T) {
 			t.Fatalf("after %d intervals: %+v, %v", age, got, err)
 		}
 	}
-	x.reads(1)
-	x.tamper(x.disk().Name(), 0)
+	if got, err := x.s.Backup(t.Context(), []Target{x.chain}, BackupOptions{Baseline: x.chain.Baseline}); err != nil || got != (Scanned{}) {
+		t.Errorf("an incremental backup has replaced the good block: %+v, %v", got, err)
+	}
 	x.chain = &cbttest.Image{}
 	if got, err := x.try(BackupOptions{}); err != nil || got.Mismatches != 1 {
 		t.Errorf("a full backup: %+v, %v", got, err)

@@ -34,6 +34,10 @@ func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted) ([
 		if chains[i].Points, err = f.Points(ctx, folders[i].Name); err != nil {
 			return nil, err
 		}
+		chains[i].Damaged = s.Damaged || slices.ContainsFunc(chains[i].Points, restorepoint.Point.Suspect)
+	}
+	if suspect(chains) {
+		return nil, nil
 	}
 	verified := map[int]bool{}
 decide:
@@ -61,4 +65,14 @@ decide:
 		}
 		return cuts, ctx.Err()
 	}
+}
+
+// suspect reports whether the newest backup was made from damaged data. Older ones may have the only good copy of it.
+func suspect(chains []backupplan.Chain) bool {
+	for _, c := range slices.Backward(chains) {
+		if n := len(c.Points); n > 0 {
+			return c.Points[n-1].Suspect()
+		}
+	}
+	return false
 }

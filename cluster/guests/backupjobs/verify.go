@@ -44,7 +44,7 @@ func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
 	err := j.update(ctx, &a, func(s *backupplan.State) error {
-		if s.Last = lastGood(s.Last, j.p.Catalog.List(p.Guest)); s.Plan != nil && p.In(s.Plan.Directory) {
+		if s.Last = lastGood(s.Last, j.p.Catalog.List(p.Guest)); s.Plan != nil && p.In(s.Plan.Directory) && !p.Suspect() {
 			s.Renew(time.Now().UTC())
 		}
 		return nil

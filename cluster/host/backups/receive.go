@@ -56,6 +56,8 @@ func Receive(set *Set, conn *os.File) error {
 			err = set.past(uint64(h.Bytes))
 		case link.StreamMoment, link.StreamMemory:
 			err = set.takeMemory(h, data)
+		case link.StreamSuspect:
+			err = set.markSuspect(string(data))
 		case link.StreamEnd:
 			var note string
 			if note, err = set.end(h); err == nil {

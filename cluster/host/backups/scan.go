@@ -104,8 +104,11 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		p.ID = first.id(filepath.Join(path, files[0].name))
 	}
 	d := first.description()
-	for _, text := range []*string{&d.UUID, &d.Cluster, &d.GuestState} { // another site may have written anything
+	for _, text := range []*string{&d.UUID, &d.Cluster, &d.GuestState, &d.Suspect} { // another site may have written anything
 		*text = plain.Short(*text, damageMax)
+	}
+	if d.Suspect != "" && p.Damage == "" {
+		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
 	}
 	p.UUID, p.Capture, p.Hardware.MemoryBytes, p.Hardware.CPUs = d.UUID, d.Capture, d.Spec.MemoryBytes, d.Spec.CPUs
 	if p.MissingKey != "" && p.Time.IsZero() {

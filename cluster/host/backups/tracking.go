@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
@@ -39,7 +40,7 @@ func tolerant(baseline cbt.Baseline) cbt.Baseline {
 }
 
 // TakeTracked is Take for the disk of a stopped guest, with its changed block tracking. It returns the number of blocks
-// whose cached checksum was wrong.
+// that contradict their checksum. Any damage fails the backup: only a running guest can be repaired.
 func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress func(at int64)) (mismatches int64, err error) {
 	from, _ := disk.(Raw)
 	if from.File == nil || s.raw {
@@ -58,8 +59,15 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 	_, baseline := s.baseline(number)
 	pass := tracker.NewPass(trackedDisk{from}, baseline == nil || tracker.CompareDue(time.Now()))
 	defer pass.Close()
+	pass.Repair = func(block int64, data []byte, _ cbt.Sum) bool {
+		tracker.AddDamage(cbt.Damage{Offset: block * cbt.BlockBytes, Bytes: int64(len(data)), Kind: cbt.Corrupt})
+		return false
+	}
 	if err = pass.Plan(ctx, baseline); err == nil {
 		err = pass.Copy(ctx, from, imageTarget{s, number, progress})
+	}
+	if damage := tracker.Damage(); err == nil && len(damage) > 0 {
+		err = fmt.Errorf("%s is damaged (%v): start the guest, and back it up while it runs", from.File.Name(), damage[0])
 	}
 	if err == nil {
 		progress(from.Size())

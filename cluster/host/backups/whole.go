@@ -28,6 +28,8 @@ type Description struct {
 	UUID string    `json:"uuid"` // that the guest has seen
 	// Backup is random, and the same in all images of one backup.
 	Backup string `json:"backup"`
+	// Suspect says which data was already damaged on the host.
+	Suspect string `json:"suspect,omitempty"`
 	restorepoint.Capture
 }
 

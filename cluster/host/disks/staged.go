@@ -33,6 +33,9 @@ const orderFile = "order.json"
 // changesFile is the record of changes (replica/changes) in a guest's directory.
 const changesFile = "changes"
 
+// Changes returns the path of the record of changes in a guest's directory.
+func Changes(dir string) string { return filepath.Join(dir, changesFile) }
+
 // Staged are the disks of one restore.
 type Staged struct {
 	dir string

@@ -112,6 +112,12 @@ func (p Point) WithStatus(reachable func(host string) bool) Point {
 	return p
 }
 
+// SourceDamage begins the Damage of a point that is Suspect.
+const SourceDamage = "it was made from damaged data"
+
+// Suspect reports whether the point is an intact copy of damaged disks. A new full backup would be no better.
+func (p Point) Suspect() bool { return strings.HasPrefix(p.Damage, SourceDamage) }
+
 // Location says where the point is stored.
 func (p Point) Location() string {
 	hosts := strings.Join(p.Hosts, ",")

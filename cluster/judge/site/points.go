@@ -58,7 +58,7 @@ func (r *Record) Damage(reported []restorepoint.Point) (damage string, good time
 	for _, p := range reported {
 		if p.Damage == "" {
 			good = p.Time
-		} else if damage == "" && strings.HasSuffix(p.Directory, "."+r.Series) {
+		} else if damage == "" && !p.Suspect() && strings.HasSuffix(p.Directory, "."+r.Series) {
 			damage = p.Damage
 		}
 	}

@@ -80,6 +80,7 @@ func disks(g *picture.Guest) (all []alarms.Alarm) {
 		if p.Status == nil {
 			continue
 		}
+		all = append(all, damagedDisks(g.Guest, p.Host, p.Status.DiskDamage)...)
 		for _, d := range p.Status.SuspectDisks {
 			all = append(all, raise(alarms.Alarm{Code: alarms.DiskSuspect, Guest: g.Guest, Host: p.Host, Subject: fmt.Sprintf("disk %d", d.Disk)},
 				fmt.Sprintf("disk %d of guest %s on %s is suspect, %d reads have failed", d.Disk, g.Guest, p.Host, d.Errors), "replace the underlying storage"))

@@ -1,6 +1,6 @@
 // Package cbt is changed block tracking. It caches the checksum of each 64 KiB block of a disk in a file, and a write
 // invalidates the blocks that it touches. A backup reads only the blocks whose checksum is unknown or differs from the
-// previous backup's.
+// previous backup's. A block that contradicts its checksum is damaged, and the checksum stays to identify a good copy.
 //
 // The cache describes this host's copy and refers to no backup, role or epoch. So one cache serves any number of backup
 // chains, on either host, and a failed backup, a failover or a resync needs no handling here.
@@ -14,7 +14,8 @@
 // The file is sparse, with little-endian integers:
 //
 //	0      header, and its CRC32
+//	512    the scrub's position and the list of Damage, and their CRC32; optional
 //	4096   16 bytes for each block: its Sum; all zero if unknown; all ones for a block of zeros
 //
-// Entries need no CRC: a damaged one matches no backup, so its block is read.
+// Entries need no CRC: a damaged one matches no backup, so its block is read, and the other host outvotes it.
 package cbt

@@ -19,8 +19,9 @@ import (
 const Suffix = ".cbt"
 
 const (
-	magic     = 0x31425850 // "PXB1"
-	entriesAt = 4096
+	magic        = 0x31425850 // "PXB1"
+	scrubStateAt = 512
+	entriesAt    = 4096
 	// pageBlocks is how many entries share a page of the file.
 	pageBlocks = 4096 / SumBytes
 )
@@ -81,23 +82,36 @@ func openLocked(path string) (*os.File, error) {
 	return f, nil
 }
 
-func (f *cacheFile) readHeader() (h header, valid bool) {
-	n := binary.Size(h)
+// readRecord reads a struct, and reports whether its CRC is right.
+func (f *cacheFile) readRecord(record any, offset int64) bool {
+	n := binary.Size(record)
 	b := make([]byte, n+4)
-	if _, err := f.ReadAt(b, 0); err != nil || binary.LittleEndian.Uint32(b[n:]) != crc32.ChecksumIEEE(b[:n]) {
-		return h, false
+	if _, err := f.ReadAt(b, offset); err != nil || binary.LittleEndian.Uint32(b[n:]) != crc32.ChecksumIEEE(b[:n]) {
+		return false
 	}
-	_, err := binary.Decode(b, binary.LittleEndian, &h)
-	return h, err == nil && h.Magic == magic
+	_, err := binary.Decode(b, binary.LittleEndian, record)
+	return err == nil
+}
+
+func (f *cacheFile) writeRecord(record any, offset int64) error {
+	b, err := binary.Append(nil, binary.LittleEndian, record)
+	if err == nil {
+		_, err = f.WriteAt(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), offset)
+	}
+	return err
+}
+
+func (f *cacheFile) readHeader() (h header, valid bool) {
+	valid = f.readRecord(&h, 0)
+	return h, valid && h.Magic == magic
 }
 
 // commit makes the entries durable, and then a header that vouches for them.
 func (f *cacheFile) commit(h header) error {
-	b, err := binary.Append(nil, binary.LittleEndian, h)
-	if err = errors.Join(err, f.Sync()); err != nil {
+	if err := f.Sync(); err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), 0); err != nil {
+	if err := f.writeRecord(h, 0); err != nil {
 		return err
 	}
 	return f.Sync()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -35,13 +36,16 @@ type Target interface {
 
 // Pass reads a disk once, and caches the checksums of what it reads: Plan, Fix, then Copy. It belongs to one goroutine.
 type Pass struct {
-	// ReadBytes counts what was read, and Mismatches the blocks whose cached checksum was wrong.
+	// ReadBytes counts what was read, and Mismatches the blocks that contradict their checksum and were not repaired.
 	ReadBytes, Mismatches int64
+	// Repair, if set, gets each block that contradicts its checksum. It may replace the data, and reports whether that is good.
+	Repair func(block int64, data []byte, want Sum) bool
 
-	t            *Tracker
-	disk         Disk
-	size, blocks int64
-	compare      bool
+	t              *Tracker
+	disk           Disk
+	size, blocks   int64
+	compare        bool
+	skipUnreadable bool
 
 	written Bitmap // since NewPass or the last Fix; guarded by t.mu
 	zeroed  Bitmap // likewise; kept apart, so that trimming a hole does not make the pass read it
@@ -91,7 +95,7 @@ func (p *Pass) eachSegment(ctx context.Context, fn func(segment int64) error) er
 
 // lookUp fills in the checksums of a segment that are known without reading, and adds the other blocks to missing.
 func (p *Pass) lookUp(segment int64, sums *Sums, missing *Bitmap) {
-	p.t.entries(segment, sums)
+	p.t.entries(segment*SegmentBlocks, sums[:])
 	allocated := Allocated(p.disk.NextData)
 	for block := segment * SegmentBlocks; block < min((segment+1)*SegmentBlocks, p.blocks); block++ {
 		switch entry := sums.At(block); {
@@ -198,16 +202,21 @@ func (p *Pass) Copy(ctx context.Context, from io.ReaderAt, to Target) error {
 	return zeroUntil(p.blocks)
 }
 
+var readBuffers = sync.Pool{New: func() any { return new([readBlocks * BlockBytes]byte) }}
+
 // readAll reads blocks and caches their checksums. An inactive tracker computes these only with wantSums.
 func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wantSums bool, fn func(first int64, data []byte, sums []Sum) error) error {
-	var buf []byte
+	buf := readBuffers.Get().(*[readBlocks * BlockBytes]byte)
+	defer readBuffers.Put(buf)
 	for first, end := range blocks.Runs(readBlocks) {
 		if ctx.Err() != nil {
 			break
 		}
-		buf = slices.Grow(buf, readBlocks*BlockBytes)
 		data := buf[:min(end*BlockBytes, p.size)-first*BlockBytes]
 		if n, err := from.ReadAt(data, first*BlockBytes); n < len(data) {
+			if p.skipUnreadable {
+				continue
+			}
 			return fmt.Errorf("read at byte %d: %w", first*BlockBytes, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		p.ReadBytes += int64(len(data))
@@ -216,7 +225,12 @@ func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wa
 			for block := range slices.Chunk(data, BlockBytes) {
 				sums = append(sums, SumOf(block))
 			}
-			p.Mismatches += p.t.store(p, first, sums)
+			for block, want := range p.t.store(p, first, sums) {
+				rest := data[(block-first)*BlockBytes:]
+				if p.Repair == nil || !p.Repair(block, rest[:min(len(rest), BlockBytes)], want) {
+					p.Mismatches++
+				}
+			}
 		}
 		if err := fn(first, data, sums); err != nil {
 			return err
@@ -262,12 +276,12 @@ func (p *Pass) Refresh(ctx context.Context, pace func()) error {
 }
 
 // MismatchFault names Mismatches in the event log.
-const MismatchFault = "changed block tracking missed changes"
+const MismatchFault = "damaged disk data"
 
 // MismatchError explains a number of Mismatches.
 type MismatchError int64
 
 func (n MismatchError) Error() string {
-	return fmt.Sprintf("%d KiB of the disks changed on this host without a write by the guest, and earlier incremental backups may lack these changes; "+
-		"the tracking is corrected: check the storage, and whether another program writes to the disks", n*BlockBytes>>10)
+	return fmt.Sprintf("%d KiB of the disks do not match their checksums on this host, and no good copy is available: "+
+		"check the storage, and whether another program writes to the disks", n*BlockBytes>>10)
 }

@@ -28,6 +28,11 @@ type Tracker struct {
 	cached  map[int64]bool // the segments that may have entries; changed under both locks
 	writing [][2]int64     // the blocks [first, end) of each write in progress
 	passes  []*Pass
+
+	position  Position
+	damage    []Damage
+	restoring int64         // the block that Restore writes
+	restored  chan struct{} // closed when it is done; nil: it is not running
 }
 
 // Recovery is what the record of changes knows: the byte ranges that were written since a base.
@@ -54,6 +59,9 @@ func (t *Tracker) Open(f *os.File, stamp Stamp, r Recovery) {
 
 func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 	h, valid := f.readHeader()
+	var scrub scrubState
+	f.readRecord(&scrub, scrubStateAt)
+	t.position = scrub.Position
 	var err error
 	switch t.cached, err = f.segments(); {
 	case !valid || err != nil:
@@ -71,6 +79,7 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 		}
 	}
 	t.header = h
+	t.damage = slices.DeleteFunc(scrub.Damage[:], func(d Damage) bool { return d.Bytes <= 0 || d.Bytes > BlockBytes })
 	t.active.Store(true)
 	return true
 }
@@ -119,6 +128,12 @@ func (t *Tracker) BeginWrite(offset, n int64) {
 	first, end := Blocks(offset, n)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for t.restored != nil && first <= t.restoring && t.restoring < end {
+		done := t.restored
+		t.mu.Unlock()
+		<-done
+		t.mu.Lock()
+	}
 	t.writing = append(t.writing, [2]int64{first, end})
 	t.markStale(first, end)
 }
@@ -130,6 +145,7 @@ func (t *Tracker) EndWrite(offset, n int64, zeroed bool) {
 	defer t.mu.Unlock()
 	i := slices.Index(t.writing, [2]int64{first, end})
 	t.writing = slices.Delete(t.writing, i, i+1)
+	t.damage = slices.DeleteFunc(t.damage, func(d Damage) bool { return offset <= d.Offset && d.Offset+d.Bytes <= offset+n })
 	for _, p := range t.passes {
 		if zeroed {
 			p.zeroed.Add(first, min(end, p.blocks))
@@ -164,6 +180,7 @@ func (t *Tracker) save() {
 	t.stale = Bitmap{}
 	t.mu.Unlock()
 	if t.active.Load() && t.succeeded(t.file.erase(&stale)) {
+		t.writeScrubState()
 		t.succeeded(t.file.commit(t.header))
 	}
 }
@@ -188,19 +205,22 @@ func (t *Tracker) CompareDue(now time.Time) bool {
 	return now.Sub(time.Unix(t.header.Compared, 0)).Abs() >= CompareInterval
 }
 
-// entries reads those of a segment.
-func (t *Tracker) entries(segment int64, into *Sums) {
+// entries reads the valid entries from a block on.
+func (t *Tracker) entries(first int64, into []byte) {
 	t.io.Lock()
 	defer t.io.Unlock()
-	first := segment * SegmentBlocks
-	if !t.active.Load() || !t.cached[segment] || !t.succeeded(t.file.readEntries(into[:], first)) {
-		clear(into[:])
+	t.readValid(first, into)
+}
+
+func (t *Tracker) readValid(first int64, into []byte) {
+	if !t.active.Load() || !t.succeeded(t.file.readEntries(into, first)) {
+		clear(into)
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for block := range t.stale.Within(first, first+SegmentBlocks) {
-		*into.At(block) = unknown
+	for block := range t.stale.Within(first, first+int64(len(into)/SumBytes)) {
+		clear(into[(block-first)*SumBytes:][:SumBytes])
 	}
 }
 
@@ -214,14 +234,14 @@ func (t *Tracker) nextCached(from, end int64) int64 {
 	return from
 }
 
-// store caches the sums of blocks that a pass has read, except those written meanwhile. It returns how many had a
-// different valid entry.
-func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
+// store caches the sums of blocks that a pass has read, except those written meanwhile. A valid entry that differs stays,
+// and is returned by block.
+func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches map[int64]Sum) {
 	t.io.Lock()
 	defer t.io.Unlock()
 	entries := make([]byte, len(sums)*SumBytes)
 	if !t.active.Load() || !t.succeeded(t.file.readEntries(entries, first)) {
-		return 0
+		return nil
 	}
 	if first+int64(len(sums)) == p.blocks && p.disk.Size() != p.size { // the last block may have become longer
 		sums = sums[:len(sums)-1]
@@ -238,7 +258,11 @@ func (t *Tracker) store(p *Pass, first int64, sums []Sum) (mismatches int64) {
 			sum = zeroEntry
 		}
 		if !t.stale.Remove(block) && *entry != unknown && *entry != sum {
-			mismatches++
+			if mismatches == nil {
+				mismatches = map[int64]Sum{}
+			}
+			mismatches[block] = fromEntry(*entry)
+			continue
 		}
 		*entry, changed = sum, changed || *entry != sum
 	}

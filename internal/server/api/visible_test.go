@@ -90,6 +90,7 @@ var seen = map[string]string{
 		evidence.Report: Guest Remarks Tested
 		evidence.Survivor: Cause Digest From Mode Process
 		health.Reason: Code Host Remedy Text
+		link.DiskDamage: Kind
 		link.DiskHealth: Reason
 		link.Backup: Error Note Path
 		link.Comparison: Outcome Reason

@@ -43,6 +43,7 @@ type Process struct {
 	path    string // of its configuration
 	log     *zap.Logger
 	events  func(any) // to the keeper; never blocks for long
+	journal string
 	program []string  // its command, for its scribe
 	Began   time.Time // it was started then
 	spec    pact.Spec // with which it was started; its zero value: nobody knows
@@ -94,7 +95,7 @@ type (
 
 func newProcess(program []string, cfg link.ProcessConfig, path string, log *zap.Logger, events func(any)) *Process {
 	return &Process{
-		Guest: cfg.Guest, Party: cfg.Party, path: path, events: events, program: program, spec: cfg.Spec, Resumes: cfg.Resumes,
+		Guest: cfg.Guest, Party: cfg.Party, path: path, events: events, program: program, spec: cfg.Spec, journal: cfg.Journal, Resumes: cfg.Resumes,
 		log:  log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.Party)),
 		poke: make(chan struct{}, 1), exited: make(chan struct{}), Began: modified(path),
 	}

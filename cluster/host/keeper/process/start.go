@@ -17,7 +17,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // modified is when a file was written; one that can't be looked at counts as just written.
@@ -184,10 +186,14 @@ func (p *Process) ended(code int) {
 	if conn != nil {
 		conn.Close()
 	}
+	at := time.Now()
 	p.log.Info("process ended", zap.Int("code", code))
 	p.events(Ended{p})
 	// After the word: that must not wait for a file system.
 	p.tidy()
+	if p.journal != "" && code != link.ExitDiskBusy {
+		_ = cbt.NoteExit(disks.Changes(filepath.Dir(p.journal)), at) // the guest may have been deleted
+	}
 }
 
 // LastWords returns why the process has ended, as its log says it for people; "": it has not said it.
