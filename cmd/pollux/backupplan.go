@@ -175,7 +175,7 @@ func awaitPlanned(ctx context.Context, c *console.Client, name string, before *c
 		case b.Failing() && (before.Failure == nil || b.Failure.InRow > before.Failure.InRow+1):
 			return nil, fmt.Errorf("backup failed on %s and will be retried at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)
 		case !b.Wanted:
-			return nil, errors.New("the backup was stopped or its plan was removed")
+			return nil, errors.New("the backup is damaged, was stopped, or its plan was removed: see `pollux alarm list`")
 		}
 	}
 }

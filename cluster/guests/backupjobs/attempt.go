@@ -94,6 +94,7 @@ func (t *attempt) run(ctx, work context.Context) {
 			return errClaimLost
 		case failure == nil:
 			s.Succeed(b)
+			s.Last = lastGood(s.Last, t.p.Catalog.List(name)) // OnDamage may have come first
 			if s.Plan != nil && s.Plan.Directory == t.plan.Directory {
 				s.SetMount(t.claim.Host, t.mount)
 			}
