@@ -245,7 +245,7 @@ func (j *Jobs) ByHand(ctx context.Context, o restores.BackupOrder) error {
 		if task.End(err); err != nil {
 			return // whoever has ordered it hears that from the process or the job
 		}
-		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
+		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = lastGood(&b, j.p.Catalog.List(guest)); return nil }); err != nil {
 			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
 		}
 	})
