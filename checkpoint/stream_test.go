@@ -200,6 +200,7 @@ func TestMessages(t *testing.T) {
 		&BlocksCopy{Read: 4, Epoch: 8},
 		&BlockSums{Epoch: 9, Disk: 2, Ranges: []BlockSum{SumBlocks(1<<41, []byte{1, 2}), {BlockRange: BlockRange{0, MaxRangeBytes}, Zero: true}}},
 		&BlocksLost{Disk: 2, Differs: true, Ranges: []BlockRange{{4096, 512}, {0, MaxRangeBytes}}},
+		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
 		&Probe{Primary: a, Replica: b, Sequence: 3, Fill: FullProbe},
 		&Ahead{Hello{Version: Version, Guest: "g", Term: 4, Primary: a, Replica: b, DiskSizes: []uint64{512}}},
 		&DiskData{DiskWrite{Disk: 1, Offset: 1 << 41, Data: []byte{1, 2}}}, &DiskData{DiskWrite{Offset: 512, Zeros: MaxDataBytes, Unmap: true}},
@@ -556,6 +557,7 @@ func FuzzParts(f *testing.F) {
 		&PagesLost{Pages: []uint32{1, 2}, Differs: true}, &PageSums{Epoch: 9, Pages: []uint32{4}, Sums: []uint64{1}},
 		&BlocksWanted{Epoch: 7, Offset: 512, Bytes: 4096}, &BlocksCopy{Epoch: 8, Data: make([]byte, 512)},
 		&BlockSums{Epoch: 9, Ranges: []BlockSum{SumBlocks(0, []byte{1})}}, &BlocksLost{Ranges: []BlockRange{{4096, 512}}},
+		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
 		&Probe{Primary: pact.Party{Host: "a", Incarnation: 1}, Replica: pact.Party{Host: "b", Incarnation: 2}, Fill: 30},
 		&Ahead{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
 	} {

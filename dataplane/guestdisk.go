@@ -177,11 +177,7 @@ func (p *process) diskHangs(err error) (enough bool) {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": err.Error()})
 		p.change(err.Error())
 	}
-	if engine == nil || !protected {
-		return false
-	}
-	engine.Fault("disk: " + err.Error())
-	return true
+	return engine != nil && protected && engine.DiskHangs("disk: "+err.Error())
 }
 
 // slowDisks returns the longest operation on this copy's disks that was slow lately, or 0.

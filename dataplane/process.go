@@ -174,7 +174,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 // openRoles makes the process a would-be replica.
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
-		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, Events: p.events,
+		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
 		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a pact.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
 			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock goes on from a saved state

@@ -25,16 +25,26 @@ type Ticker struct {
 	clock    Clock
 	interval time.Duration
 	process  string
+	due      time.Duration
 }
 
 // NewTicker returns a Ticker of a process, which has any name that is its own. After each tick Next has to be called, and Stop in the end.
 func NewTicker(clock Clock, interval time.Duration, process string) *Ticker {
-	t := time.NewTimer(untilTick(clock, interval, process))
-	return &Ticker{C: t.C, timer: t, clock: clock, interval: interval, process: process}
+	timer := time.NewTimer(time.Hour)
+	t := &Ticker{C: timer.C, timer: timer, clock: clock, interval: interval, process: process}
+	t.Next()
+	return t
 }
 
 // Next has the Ticker tick once more.
-func (t *Ticker) Next() { t.timer.Reset(untilTick(t.clock, t.interval, t.process)) }
+func (t *Ticker) Next() {
+	now := t.clock()
+	t.due = now + untilTick(func() time.Duration { return now }, t.interval, t.process)
+	t.timer.Reset(t.due - now)
+}
+
+// Due is the time for which the tick was set.
+func (t *Ticker) Due() time.Duration { return t.due }
 
 // Stop ends it.
 func (t *Ticker) Stop() { t.timer.Stop() }

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/vitals"
 	"github.com/pollux-ha/pollux/lockstep/calls"
 	"github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/fill"
@@ -114,6 +115,9 @@ type Config struct {
 	Agent func(p []byte)
 	// Account is told once, when nothing can leave any more, what has left. It must not block. It may be nil.
 	Account func(Account)
+	// Vitals returns this host's health, and Degraded logs a slow part. They must not block. Either both are nil or neither.
+	Vitals   func() vitals.Host
+	Degraded func(why string)
 	// MACs are the addresses that the guest's network cards have now, for announcements. It must not wait
 	// for a pause. Nil announces nothing.
 	MACs func() []net.HardwareAddr

@@ -81,5 +81,6 @@ func (e *Engine) facts() []link.Fact {
 	if e.waits() {
 		all = append(all, link.Fact{Kind: link.FactCatchUp, Host: e.twin.reach.joined.Host})
 	}
+	all = append(all, e.twin.health.facts()...)
 	return append(all, e.memory.facts(now)...)
 }

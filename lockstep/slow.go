@@ -102,7 +102,7 @@ func (t *twin) fallBack(now time.Duration) {
 
 // bearSlowness has the guest go on without a replica that it has waited for long enough, and reports that it does.
 func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
-	waits := t.e.waits() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
+	waits := t.e.waits() || t.health.delaysOutput() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
 	waited := t.slow.count(now, waits)
 	if t.slow.mirrorAfter != 0 && waited >= t.slow.mirrorAfter {
 		t.fallBack(now)

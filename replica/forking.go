@@ -54,11 +54,9 @@ func endOfFork(now core.State) error {
 	return errNoReplica
 }
 
-// keepFor saves for a fork what an epoch is about to overwrite in memory. Nothing is read meanwhile, which must not count as the primary's silence.
+// keepFor saves for a fork what an epoch is about to overwrite in memory.
 func (x *session) keepFor(o *fork.Origin, e *checkpoint.Staged) {
 	if o.Begun() {
-		x.deaf.Store(true)
-		defer x.deaf.Store(false)
 		o.KeepPages(e.Pages())
 	}
 }

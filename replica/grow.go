@@ -17,7 +17,6 @@ func (x *session) onceGrown(fits func() error) error {
 	if x.s.cfg.Grown == nil || !errors.Is(err, checkpoint.ErrCorrupt) {
 		return err
 	}
-	defer x.deaf.Store(x.deaf.Swap(true)) // nothing is read meanwhile, which is not the primary's silence
 	limit := time.NewTimer(growWait)
 	defer limit.Stop()
 	for errors.Is(err, checkpoint.ErrCorrupt) {

@@ -101,8 +101,6 @@ func (x *session) dropMemory() {
 		return
 	}
 	s.disksOnly = true
-	x.deaf.Store(true)
-	defer x.deaf.Store(false)
 	if err := s.runs.Drop(); err != nil {
 		s.Step(core.Failed{Err: err.Error()})
 		return

@@ -75,6 +75,7 @@ type Config struct {
 	Machine run.Machine
 	Overlay *run.Overlay
 	Handler Handler
+	Monitor Monitor // may be nil
 	Limits  checkpoint.Limits
 	// Boot is the digest of what the guest would boot from here (checkpoint.BootDigest): it must be the primary's.
 	Boot checkpoint.Digest
@@ -117,6 +118,9 @@ type Side struct {
 	disksOnly   bool          // the memory has been given up; used like image
 	stash       *time.Timer   // calls stashRunWrites
 	saving      chan struct{} // a lock, held while a run's writes are passed to the store
+
+	current         atomic.Pointer[session] // the accepted stream; nil: there is none
+	unreliableUntil atomic.Int64            // see noteOutage
 
 	mu       sync.Mutex
 	core     *core.Core
@@ -217,6 +221,10 @@ func (s *Side) Step(e core.Event) {
 func (s *Side) step(e core.Event) {
 	if s.closed || s.draining {
 		return
+	}
+	switch e.(type) {
+	case core.Lost, core.Silent, core.Applied, core.Again: // each may lead to a failover
+		s.core.SetImpaired(s.impaired())
 	}
 	before := s.core.State()
 	for _, a := range s.core.Step(e) {
@@ -324,6 +332,7 @@ func (s *Side) do(a core.Action) {
 			s.started(err)
 		})
 	case core.TakeReplica:
+		s.streamHeard.Store(0) // the time as the primary was no outage
 		s.later(func() {
 			image, err := s.cfg.Handler.TakeReplica(a.Assignment)
 			if err == nil && image.Epoch != a.Base {
@@ -470,7 +479,9 @@ func (s *Side) Heard() time.Duration { return time.Duration(s.streamHeard.Load()
 // heard notes a sign of life on the stream.
 func (s *Side) heard() {
 	now := s.cfg.Clock()
-	s.streamHeard.Store(int64(now))
+	if last := time.Duration(s.streamHeard.Swap(int64(now))); last != 0 && now-last > s.cfg.Silence {
+		s.noteOutage(now)
+	}
 	s.silence.Heard(now)
 }
 
@@ -490,6 +501,7 @@ func (s *Side) watch() {
 			return
 		}
 		now := s.cfg.Clock()
+		s.excuseOwnDelay(now)
 		if s.silence.Check(now) {
 			s.Step(core.Silent{})
 		}

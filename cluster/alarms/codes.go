@@ -3,6 +3,7 @@ package alarms
 // Codes of alarms. They are stable.
 const (
 	GuestDown         = "guest-down"          // nobody runs a guest that should run
+	GuestDegraded     = "guest-degraded"      // the subject is a part under the guest that hangs or is slow
 	GuestHalted       = "guest-halted"        // a guest has stopped without an order
 	GuestUnknown      = "guest-unknown"       // the asked member can't say whether the guest runs
 	GuestNotProtected = "guest-not-protected" // the loss of its host would take the guest down
@@ -108,6 +109,7 @@ type kind struct {
 // kinds are all of them. What takes a guest down, or would at the next fault, wants somebody now.
 var kinds = map[string]kind{
 	GuestDown:         {Act, "a-guest-is-down"},
+	GuestDegraded:     {Act, "a-guest-is-degraded"},
 	GuestHalted:       {Act, "a-guest-stopped"},
 	GuestUnknown:      {Act, "a-guest-is-down"},
 	GuestNotProtected: {Act, "a-guest-is-not-protected"},

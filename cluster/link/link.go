@@ -68,6 +68,8 @@ type Peer struct {
 	// Runs says that it follows RunsBeside, and Crowded that its host has no processors to spare for that.
 	Runs    bool `json:"runs,omitempty"`
 	Crowded bool `json:"crowded,omitempty"`
+	// Health says that it follows ReportsHealth.
+	Health bool `json:"health,omitempty"`
 	// Patches says that it follows ReadsPatches.
 	Patches bool `json:"patches,omitempty"`
 	// Queries says that it follows AnswersQueries.
@@ -85,7 +87,8 @@ func (p Peer) Same(o Peer) bool {
 
 // Equal reports that two are the same, and that the same is said of them.
 func (p Peer) Equal(o Peer) bool {
-	return p.Same(o) && p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent
+	return p.Same(o) && p.Health == o.Health &&
+		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent
 }
 
 // Addresses are all of them, in the operator's order.

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
@@ -125,7 +126,7 @@ func condition(info peers.HostInfo, p judge.Place) diagnosis.Condition {
 	p.Ends = info.Leaving
 	c := diagnosis.Condition{
 		Networks: info.Networks, Cards: info.Cards, Shut: p.Bars(judge.Relief) != "", Refuge: p.Bars(judge.Departure) == "",
-		NoRoom: map[string]string{}, Lacked: map[string]bool{},
+		NoRoom: map[string]string{}, Lacked: map[string]bool{}, Slow: map[string]string{},
 	}
 	if p.Maintenance != nil {
 		c.Emptied = p.Maintenance.Text()
@@ -136,6 +137,9 @@ func condition(info peers.HostInfo, p judge.Place) diagnosis.Condition {
 	for _, p := range info.Processes {
 		if p.Status != nil && p.Status.NoRoom != "" {
 			c.NoRoom[p.Guest] = p.Status.NoRoom
+		}
+		if why := link.EvacuationReason(p.Status); why != "" {
+			c.Slow[p.Guest] = why
 		}
 		if p.Status != nil && p.Status.LackedRoom {
 			c.Lacked[p.Guest] = true

@@ -27,6 +27,8 @@ type ProcessInfo struct {
 	// processors to spare.
 	Runs    bool `json:"runs,omitempty"`
 	Crowded bool `json:"crowded,omitempty"`
+	// Health says that it follows link.ReportsHealth. Until level 5: it may not.
+	Health bool `json:"reports_health,omitempty"`
 	// Patches says that it follows link.ReadsPatches. Until level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
 	// Queries says that it follows link.AnswersQueries. Until level 5: it may not.

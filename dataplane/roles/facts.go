@@ -28,7 +28,7 @@ func (r *Roles) Facts() (all []link.Fact) {
 	if r.lags() {
 		all = append(all, link.Fact{Kind: link.FactLag, Text: fmt.Sprintf("acknowledged writes take more than %v to reach its disk", lagLimit)})
 	}
-	return all
+	return append(all, r.monitor.facts()...)
 }
 
 // lagLimit is how long an acknowledged epoch may take to become durable on the replica.

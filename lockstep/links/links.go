@@ -39,6 +39,7 @@ type state struct {
 	falls  int           // how often it has, with less than an hour in between
 	narrow time.Duration // until when only small packets are sent
 	why    string
+	slow   bool      // it was left for its latency, and has not been used since
 	told   Condition // by News
 }
 
@@ -120,7 +121,14 @@ func (s *Set) good(i int, now time.Duration) bool {
 }
 
 // Use says which link the stream has taken; -1: none.
-func (s *Set) Use(i int) { s.used = i }
+func (s *Set) Use(i int) {
+	if s.used = i; i >= 0 {
+		s.links[i].slow = false
+	}
+}
+
+// Slow keeps the stream from going back to a link until that is about as fast as the one in use.
+func (s *Set) Slow(i int) { s.links[i].slow = true }
 
 // Used is the link that the stream has taken; -1: none.
 func (s *Set) Used() int { return s.used }
@@ -159,6 +167,12 @@ func (s *Set) Elsewhere(now, silent time.Duration) bool {
 	return i >= 0 && s.links[i].heard-silent > s.silence/4
 }
 
+// Faster reports that another link works, with less than half the round-trip time.
+func (s *Set) Faster(now, rtt time.Duration) bool {
+	i := s.best(now, s.used)
+	return i >= 0 && 2*s.links[i].rtt < rtt
+}
+
 // Back reports whether the stream should go back to a link that comes before its own, or takes full packets.
 func (s *Set) Back(now time.Duration) bool {
 	if s.used < 0 {
@@ -166,6 +180,9 @@ func (s *Set) Back(now time.Duration) bool {
 	}
 	i := s.best(now, -1)
 	better := i >= 0 && i != s.used && (i < s.used || s.Small(s.used, now) && !s.Small(i, now))
+	if better && s.links[i].slow && s.links[i].rtt > 2*s.links[s.used].rtt {
+		return false
+	}
 	return better && now-s.links[i].since >= s.patience(i, now)
 }
 

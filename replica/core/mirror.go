@@ -7,9 +7,11 @@ import "github.com/pollux-ha/pollux/cluster/pact"
 // If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
 // reboot, as it would be after a stall. So a mirror closes the stream, which the primary notices, and gives it the guest's restart delay to go
 // solo. That time begins when Raft has answered a probe: without a quorum the primary can't use it. Safety does not depend on the wait.
+//
+// An impaired replica waits too, but only for one commit: it may have caused the loss itself, and would be the worse host.
 func (c *Core) suspect(why string) []Action {
 	c.clearSuspicion()
-	if !c.a.Mirrored || c.a.IsGone(c.a.Primary) {
+	if !c.a.Mirrored && !c.impaired || c.a.IsGone(c.a.Primary) {
 		return c.promote(why)
 	}
 	c.first, c.suspicion = true, why
@@ -17,12 +19,18 @@ func (c *Core) suspect(why string) []Action {
 	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, AskLater{})
 }
 
+// SetImpaired says whether this host, or its link, has lately stalled or been slow. It applies to the events that follow.
+func (c *Core) SetImpaired(is bool) { c.impaired = is }
+
 // beginHeadStart takes the answer to that probe. The verdict, which is a refusal, does not matter.
 func (c *Core) beginHeadStart(e Answered) []Action {
 	if c.quorumProbe == nil || e.ID != c.quorumProbe.ID || e.Unknown {
 		return nil
 	}
 	c.quorumProbe, c.delay = nil, e.ID
+	if !c.a.Mirrored {
+		return []Action{Delay{ID: c.delay}}
+	}
 	return []Action{Delay{ID: c.delay, AtLeast: c.a.Spec.RestartDelay()}}
 }
 
@@ -34,7 +42,7 @@ func (c *Core) clearSuspicion() {
 
 // Suspicion says why a mirror is waiting to restart the guest; "": it is not.
 func (c *Core) Suspicion() string {
-	if c.state != Replica {
+	if c.state != Replica || !c.a.Mirrored {
 		return ""
 	}
 	return c.suspicion

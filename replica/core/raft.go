@@ -140,7 +140,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		c.begun, c.first = false, true
 		return []Action{TakeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
 	}
-	if c.state == Replica && c.first && c.a.Mirrored && c.a.IsGone(c.a.Primary) {
+	if c.state == Replica && c.first && (c.a.Mirrored || c.suspicion != "") && c.a.IsGone(c.a.Primary) {
 		c.first = false
 		return c.suspect(cmp.Or(c.suspicion, "the primary has exited"))
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pollux-ha/pollux/fencing/vitals"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/replica/journal"
 )
@@ -25,10 +26,16 @@ const hangChecks = 10
 
 // Watch notices operations on disks that take long, or don't come back. Its zero value is ready.
 type Watch struct {
+	// Intercept lets a test delay or fail reads, writes and flushes. It may be nil.
+	Intercept func(journal bool, kind vitals.Access) error
+
 	pace  durable.Pace
 	mu    sync.Mutex
 	last  uint64
 	looks map[uint64]int // how often each operation under way was looked at
+
+	storage vitals.Storage
+	began   time.Time
 }
 
 // Do runs an operation under the Watch's eyes.
@@ -81,52 +88,56 @@ func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) 
 }
 
 // File is the disk with its operations under the Watch's eyes.
-func (w *Watch) File(d *Disk) Watched { return Watched{d, w} }
+func (w *Watch) File(d *Disk) Watched { return Watched{d, w, &vitals.File{}, d.backupDelay} }
 
 // Watched is a disk whose operations are watched.
 type Watched struct {
 	file
-	w *Watch
+	w       *Watch
+	history *vitals.File
+	excused func() time.Duration // of a write
 }
 
 // ReadAt implements io.ReaderAt.
 func (f Watched) ReadAt(b []byte, off int64) (n int, err error) {
-	err = f.w.Do(func() error { n, err = f.file.ReadAt(b, off); return err })
+	err = f.w.access(f.history, vitals.Read, int64(len(b)), 0, func() error { n, err = f.file.ReadAt(b, off); return err })
 	return n, err
 }
 
 // WriteAt implements io.WriterAt.
 func (f Watched) WriteAt(b []byte, off int64) (n int, err error) {
-	err = f.w.Do(func() error { n, err = f.file.WriteAt(b, off); return err })
+	err = f.w.access(f.history, vitals.Write, int64(len(b)), f.excused(), func() error { n, err = f.file.WriteAt(b, off); return err })
 	return n, err
 }
 
 // Sync makes what was written durable.
-func (f Watched) Sync() error { return f.w.Do(f.file.Sync) }
+func (f Watched) Sync() error { return f.w.access(f.history, vitals.Flush, 0, 0, f.file.Sync) }
 
 // Zero makes a range zero; see blockfile.Zero.
 func (f Watched) Zero(off, n int64, unmap bool) error {
-	return f.w.Do(func() error { return f.file.Zero(off, n, unmap) })
+	return f.w.access(f.history, vitals.Write, n, f.excused(), func() error { return f.file.Zero(off, n, unmap) })
 }
 
 // NextData is the offset of the first byte from offset on that may not be zero.
 func (f Watched) NextData(off int64) (at int64) {
-	_ = f.w.Do(func() error { at = f.file.NextData(off); return nil })
+	at = off
+	_ = f.w.access(f.history, vitals.Read, 0, time.Second, func() error { at = f.file.NextData(off); return nil })
 	return at
 }
 
 // watchedJournal is the journal's file as the worker uses it.
 type watchedJournal struct {
 	journal.File
-	w *Watch
+	w       *Watch
+	history *vitals.File
 }
 
 func (f watchedJournal) WriteAt(b []byte, off int64) (n int, err error) {
-	err = f.w.Do(func() error { n, err = f.File.WriteAt(b, off); return err })
+	err = f.w.access(f.history, vitals.Write, int64(len(b)), 0, func() error { n, err = f.File.WriteAt(b, off); return err })
 	return n, err
 }
 
-func (f watchedJournal) Sync() error { return f.w.Do(f.File.Sync) }
+func (f watchedJournal) Sync() error { return f.w.access(f.history, vitals.Flush, 0, 0, f.File.Sync) }
 
 var (
 	_ io.ReaderAt  = Watched{}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/fencing/vitals"
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
@@ -47,6 +48,8 @@ type Config struct {
 	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
+	// Intercept is Watch.Intercept.
+	Intercept func(journal bool, kind vitals.Access) error
 	// OnDamage is told of each range that was repaired, or newly listed as damaged. It may be nil.
 	OnDamage func(disk int, damage cbt.Damage, repaired bool)
 }
@@ -107,7 +110,7 @@ type Store struct {
 
 // Open opens and locks all disks and replays the journal. ctx bounds the wait for a predecessor.
 func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
-	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes, onDamage: cfg.OnDamage}
+	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes, onDamage: cfg.OnDamage, watch: Watch{Intercept: cfg.Intercept}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.closeFiles())
@@ -210,7 +213,7 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	if cfg.WrapJournal != nil {
 		file = cfg.WrapJournal(f)
 	}
-	return recoverJournal(watchedJournal{file, &s.watch}, size, files, keep)
+	return recoverJournal(watchedJournal{file, &s.watch, &vitals.File{Journal: true}}, size, files, keep)
 }
 
 // recoverJournal brings the disks to the newest epoch that the journal holds, and empties it.
@@ -496,6 +499,7 @@ func (s *Store) Close() error {
 		err := s.w.do(s.w.flush)
 		select {
 		case <-s.w.hung:
+			close(s.w.done) // the worker ends once the disk responds
 			s.err = err
 			return
 		default:

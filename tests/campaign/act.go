@@ -98,6 +98,10 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 	case Hang:
 		s.undo = back(n.Thaw)
 		return n.Freeze(ctx)
+	case Stutter:
+		end, over := n.Stutter(link.DefaultSilence/2, link.DefaultSilence/10), time.Now().Add(stutterTime)
+		s.undo = back(func() error { time.Sleep(time.Until(over)); return end() })
+		return nil
 	case Isolate:
 		s.variant, s.undo = string(cut), back(func() error { return n.Mend() })
 		return n.Cut(cut)
@@ -142,8 +146,11 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 			s.variant, err = "refused for a mirror", nil
 		}
 		return err
-	case Disk:
+	case Disk, DiskHang:
 		s.variant = []string{link.DiskUnreadable, link.DiskUnwritable, link.DiskFull}[random.IntN(3)]
+		if s.Kind == DiskHang {
+			s.variant = link.DiskHangs
+		}
 		err := r.inject(ctx, s, console.FaultRequest{Fault: "disk", Disk: &link.DiskFault{Kind: s.variant, Seconds: diskFault.Seconds()}})
 		// It ends by itself, and not before: reads that still fail would move the guest while something else happens.
 		over := time.Now().Add(diskFault)
@@ -174,6 +181,9 @@ func (r *run) inject(ctx context.Context, s *stroke, q console.FaultRequest) err
 
 // diskFault is how long a disk fails.
 const diskFault = 10 * time.Second
+
+// stutterTime is long enough for a guest to be evacuated.
+const stutterTime = 18 * time.Second
 
 // links are the networks that join the hosts for checkpoint streams.
 var links = []testbed.Network{testbed.Replication, testbed.Spare}

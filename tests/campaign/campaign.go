@@ -466,7 +466,7 @@ func (r *run) judge(ctx context.Context, o *Outcome, w *window, begin, end *quie
 		return err
 	}
 	// A host that has lost the guests' network gives them away, and one whose disk or memory has failed often, too.
-	planned := o.has(Switchover) || o.has(DaemonEnd) || o.has(Isolate) || o.has(Disk) || o.has(Memory)
+	planned := o.has(Switchover) || o.has(DaemonEnd) || o.has(Isolate) || o.has(Disk) || o.has(Memory) || o.has(Stutter) || o.has(DiskHang)
 	split := end.voices.changes-begin.voices.changes > mostChanges(int(end.guest.Term-begin.guest.Term), planned)
 	if o.has(Reset) || o.Restarted {
 		j.resets = 0 // each connection ends with the guest that knew it

@@ -168,7 +168,7 @@ func TestTheProgramHasNoSimulatedKVM(t *testing.T) {
 
 // The decisions are pure: no I/O, no clock, no goroutines, no chance.
 func TestCoresArePure(t *testing.T) {
-	cores := []string{"internal/tools/appliance/plan", "cluster/pact", "cluster/pact/board", "cluster/judge/health", "cluster/judge/maintenance", "cluster/judge/move", "cluster/judge/overlap", "cluster/judge/placement", "cluster/judge/series", "cluster/judge/diagnosis", "cluster/host/keeper/plan", "cluster/judge/diagnosis", "lockstep/core", "lockstep/epochs", "lockstep/flows", "lockstep/links", "lockstep/outbox", "lockstep/pace", "replica/core", "vmm/cpu", "vmm/cpu/profile"}
+	cores := []string{"internal/tools/appliance/plan", "cluster/pact", "cluster/pact/board", "cluster/judge/health", "cluster/judge/maintenance", "cluster/judge/move", "cluster/judge/overlap", "cluster/judge/placement", "cluster/judge/series", "cluster/judge/diagnosis", "cluster/host/keeper/plan", "cluster/judge/diagnosis", "fencing/vitals", "lockstep/core", "lockstep/epochs", "lockstep/flows", "lockstep/links", "lockstep/outbox", "lockstep/pace", "replica/core", "vmm/cpu", "vmm/cpu/profile"}
 	impure := []string{"os", "net", "sync", "sync/atomic", "context", "math/rand", "math/rand/v2", "crypto/rand", "io/fs", "os/exec", "syscall"}
 	pkgs := list(t)
 	for _, core := range cores {

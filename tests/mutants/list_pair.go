@@ -115,9 +115,9 @@ func replicas() []Mutant {
 		},
 		{
 			Name:    "a primary counts as silent while the replica waits for its own disks",
-			File:    "replica/session.go",
-			There:   `if x.deaf.Load() {`,
-			Wrong:   `if x.deaf.Load() && !mistaken {`,
+			File:    "replica/liveness.go",
+			There:   `if unheard < s.cfg.Silence/2 {`,
+			Wrong:   `if unheard < s.cfg.Silence/2 || mistaken {`,
 			Package: "./replica", Run: "^TestSlowDisksAreNoSilence$",
 		},
 		{

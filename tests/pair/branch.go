@@ -102,6 +102,10 @@ func (m *machine) Feed(_ int, frame []byte) {
 	w.mu.Unlock()
 	if next == nil || next.prev != m.now || b.dice.n(ownLots) == 0 {
 		m.take(b.dice, false)
+		if w.hardware != nil && !m.now.speaks {
+			m.advance(func(next *moment) { next.speaks = true }) // a server replies to every request
+			m.send(m.now)
+		}
 		return
 	}
 	m.follow(next)

@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	hostplan "github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/replica/core"
@@ -54,6 +55,7 @@ type host struct {
 	starting pact.Command
 	last     pact.Assignment
 	marks    marks
+	relief   diagnosis.Relief
 }
 
 // marks are those beside the host's disks as it has read them last. They are read again when anything has been done to its disks since: all
@@ -123,7 +125,7 @@ func (h *host) run() {
 			h.lost(d)
 			continue
 		}
-		if h.up.Load() && !h.away.Load() {
+		if hw := h.w.hardware; h.up.Load() && !h.away.Load() && hw.reachLeader(h.name) && hw.use(h.name, stateDir, flushTime) == nil {
 			h.follow()
 			h.look(d)
 		}
@@ -211,7 +213,7 @@ func (h *host) look(d *dice) {
 			// ends it by force.
 			h.killAll()
 			return
-		case time.Since(since) > grace:
+		case time.Since(since) > grace && !h.w.hardware.broken(h.name):
 			h.w.violation("progress", "%v does not end though it is not wanted", p)
 			return
 		}
@@ -252,6 +254,9 @@ func (h *host) look(d *dice) {
 		if e := p.roles.Engine(); e != nil && a.Desired == pact.DesiredStopped && !p.dead() && !p.frozen() {
 			e.PowerOff("its power button was pressed")
 		}
+		if h.w.hardware != nil {
+			h.relieve(a, p)
+		}
 		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
 			p.inbox <- link.Message{Order: &link.Order{Kind: link.OrderBoot}}
 		}
@@ -282,7 +287,7 @@ func (h *host) spawn(a pact.Assignment, cold bool) {
 	}
 	if err != nil {
 		h.notUntil = time.Now().Add(backoff)
-		if !volume.Off() && !volume.Broken() && !blockfile.NoRoom(err) {
+		if !volume.Off() && !volume.Broken() && !blockfile.NoRoom(err) && !h.w.hardware.broken(h.name) {
 			h.w.violation("start", "%s can't start a process: %v", h.name, err)
 		}
 		return

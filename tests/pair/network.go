@@ -151,6 +151,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.delay.n(60) == 0 {
 		at = at.Add(c.delay.duration(60 * time.Millisecond))
 	}
+	if h := c.n.w.hardware; h != nil {
+		at = now.Add(h.transit(c))
+	}
 	if at.Before(c.far.last) {
 		at = c.far.last
 	}

@@ -2,6 +2,7 @@ package pair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -26,10 +27,11 @@ type process struct {
 	cold  bool
 	disks *shim.Volume
 
-	store *store.Store
-	m     *machine
-	roles roles.Roles
-	inbox chan link.Message // from the daemon
+	store   *store.Store
+	guestIO store.Watch
+	m       *machine
+	roles   roles.Roles
+	inbox   chan link.Message // from the daemon
 
 	killed   atomic.Bool
 	ending   sync.Once
@@ -101,7 +103,10 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 	w := h.w
 	p := &process{w: w, host: h, party: party, cold: cold, disks: volume, inbox: make(chan link.Message, 1024)}
 	c := store.Config{Guest: a.Guest, Journal: journal, JournalBytes: 256 << 10, RegionBytes: blockStep}
-	c.WrapJournal = h.wrapJournal
+	c.WrapJournal, c.Intercept, p.guestIO.Intercept = h.wrapJournal, h.storage, h.storage
+	if w.hardware != nil {
+		c.JournalBytes = 16 << 20 // as with the default size, the store's queue fills first
+	}
 	for i, path := range disks {
 		c.Disks = append(c.Disks, store.DiskConfig{Path: path, Size: int64(a.Spec.Disks[i].SizeBytes)})
 	}
@@ -130,12 +135,16 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 		Engine:   lockstep.Config{Dial: p.dial, Ready: p.ready, CachePages: 32, FillPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideEvery: w.decideEvery()},
 		Propose:  func(c pact.Command) { go w.propose(p, c) },
 		Changed:  func(string) {}, Turned: func() {}, End: p.end, Clock: p.now, Log: log,
+		GuestIO: &p.guestIO, CPUTime: func() time.Duration { return 0 },
 	})
 	run, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	p.watchers.Go(func() { p.roles.Watch(run) })
 	p.watchers.Go(func() { p.listen(run) })
 	p.watchers.Go(p.m.run)
+	if w.hardware != nil {
+		p.watchers.Go(p.m.serve)
+	}
 	return p, nil
 }
 
@@ -185,6 +194,12 @@ func (p *process) finish(code int) {
 	p.roles.Close()
 	close(p.m.over)
 	p.watchers.Wait()
+	if errors.Is(p.store.Err(), store.ErrHung) { // the process exits, and releases its locks, once the disk responds
+		for p.w.hardware.broken(p.host.name) {
+			time.Sleep(time.Millisecond)
+		}
+		_ = p.m.disk.Close()
+	}
 	p.host.ended(p, code)
 }
 
@@ -214,6 +229,9 @@ type eventLog process
 func (l *eventLog) Log(kind audit.Kind, detail map[string]any) error {
 	if l.host.mutes.Load() {
 		return syscall.ENOSPC
+	}
+	if err := l.w.hardware.use(l.host.name, stateDir, flushTime); err != nil {
+		return err
 	}
 	l.Note(kind, detail)
 	return nil

@@ -111,7 +111,7 @@ func (w *world) propose(p *process, c pact.Command) {
 		return
 	}
 	answer := link.Answer{ID: c.ID, Unknown: "no answer in time"}
-	lost := d.n(25) == 0 && !w.quiet
+	lost := d.n(25) == 0 && !w.quiet || !w.hardware.reachLeader(p.host.name)
 	if !lost {
 		if v, ok := w.commit(c, p.host); ok {
 			answer = link.Answer{ID: c.ID, Verdict: &v}

@@ -28,7 +28,8 @@ type stage struct {
 	dir      string
 	mistake  mistake
 	lockstep bool
-	quiet    bool // see world
+	quiet    bool         // see world
+	setUp    func(*world) // may be nil
 }
 
 func newStage(t *testing.T) stage {
@@ -50,6 +51,9 @@ func (s stage) run(t *testing.T, seed uint64, incidents []incident, aloud bool) 
 		w.quiet = s.quiet
 		if w.mistake = s.mistake; s.lockstep {
 			w.mode = []pact.OutputMode{pact.Lockstep, pact.AlwaysLockstep}[min(seed%5, 1)]
+		}
+		if s.setUp != nil {
+			s.setUp(w)
 		}
 		if aloud {
 			w.log = zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "m", NameKey: "n"}), story{w}, zap.DebugLevel))

@@ -442,7 +442,9 @@ func (w *world) run(incidents []incident) {
 	for _, name := range w.names {
 		w.undo.Go(w.hosts[name].run)
 	}
-	w.undo.Go(w.guest)
+	if w.hardware == nil {
+		w.undo.Go(w.guest)
+	}
 	w.respite()
 	for _, i := range incidents {
 		if w.broken() {

@@ -39,13 +39,15 @@ type world struct {
 	mute   atomic.Bool   // Raft has no majority
 	leader raft
 
-	undo      sync.WaitGroup  // what ends with the schedule
-	resting   atomic.Bool     // the guest does nothing
-	hurts     bool            // pages of memory are damaged in this schedule
-	quiet     bool            // nothing goes wrong by itself
-	mistake   mistake         // that is made on purpose
-	fillPages int             // that are copied with one epoch
-	twoLinks  bool            // between the hosts
+	undo      sync.WaitGroup // what ends with the schedule
+	resting   atomic.Bool    // the guest does nothing
+	hurts     bool           // pages of memory are damaged in this schedule
+	quiet     bool           // nothing goes wrong by itself
+	mistake   mistake        // that is made on purpose
+	fillPages int            // that are copied with one epoch
+	twoLinks  bool           // between the hosts
+	hardware  *hardware      // nil: latencies and the guest's steps are random
+	client    client
 	mode      pact.OutputMode // the guest's
 
 	mu      sync.Mutex
@@ -90,6 +92,7 @@ func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 		seed: seed, fillPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
 		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(), mayBoot: map[pact.Party]bool{}, former: map[uint64]*moment{},
 	}
+	w.client.last = w.start
 	w.leader.state = pact.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
 	for _, name := range w.names {
@@ -218,7 +221,7 @@ func (w *world) twin(a pact.Assignment) link.Peer {
 			if a.Mode == pact.Protected && p.party != a.Replica || a.Mode == pact.Solo && !p.waits() {
 				continue
 			}
-			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Patches: true, Queries: true, Mirrors: true}
+			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true}
 			if w.twoLinks {
 				peer.Also = []string{peer.Address + "/spare"}
 			}

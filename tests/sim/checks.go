@@ -17,6 +17,7 @@ const (
 	checkWrites   = "no acknowledged write lost"
 	checkRead     = "no stale read"
 	checkTolerant = "fault tolerance"
+	checkHarm     = "no harm"
 	checkRestart  = "no hasty restart"
 	checkMemory   = "memory as it was written"
 	checkLog      = "event log"
@@ -25,7 +26,7 @@ const (
 
 // Checks lists them.
 func Checks() []string {
-	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkRestart, checkMemory, checkLog, checkProgress}
+	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkRestart, checkHarm, checkMemory, checkLog, checkProgress}
 }
 
 // checks is what somebody outside could see of a guest, and what must hold of it.

@@ -65,6 +65,7 @@ func mirrorMutants() []*Mutant {
 				return all
 			},
 		},
+		{Name: "a replica that has stalled gives its primary no head start", check: checkHarm, ignoresHealth: true},
 		{
 			Name: "never returns from mirror mode", Stuck: true,
 			events: func(_ *engine, ev primary.Event) primary.Event {

@@ -41,6 +41,7 @@ type Mutant struct {
 	forgetsPage     bool               // takes over without all that a run has written
 	dropsMemory     func(*engine) bool // stops sending memory although the core needs it
 	freeReads       bool               // lets output out at once if the mirror has all writes before it
+	ignoresHealth   bool               // does not tell the replica's core that it is impaired
 	unlogged        bool               // follows an operator's order that it could not log
 }
 

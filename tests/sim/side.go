@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -31,6 +32,8 @@ type side struct {
 	half      bool           // the last stream ended in the middle of an epoch
 	closed    bool
 	acked     time.Duration // when it last acknowledged an epoch, in true time
+
+	impairedUntil time.Duration
 }
 
 // image is what this process holds of a guest that does not run in it.
@@ -77,6 +80,7 @@ func (s *side) step(ev replica.Event) {
 	}
 	before := s.core.State()
 	ev = s.w.mutant.toReplica(s, ev)
+	impaired := s.followHealth(ev)
 	s.w.Stats.Events++
 	if s.w.tracing {
 		switch ev.(type) {
@@ -88,6 +92,9 @@ func (s *side) step(ev replica.Event) {
 	for _, a := range s.w.mutant.fromReplica(s, ev, s.core.Step(ev)) {
 		if _, hot := a.(replica.Ack); !hot && s.w.tracing {
 			s.p.trace("replica > %T%s", a, brief(a))
+		}
+		if impaired {
+			s.checkYields(ev, a)
 		}
 		s.do(a)
 	}
@@ -169,7 +176,7 @@ func (s *side) do(a replica.Action) {
 			s.p.timer(silence/10, s.watch)
 		}
 	case replica.Delay:
-		s.p.timer(a.AtLeast/delayScale, func() { s.step(replica.DelayOver{ID: a.ID}) })
+		s.p.timer(cmp.Or(a.AtLeast/delayScale, 3*silence), func() { s.step(replica.DelayOver{ID: a.ID}) })
 	case replica.Disarm:
 		s.silence.Disarm()
 		s.armed = 0

@@ -30,7 +30,9 @@ type Condition struct {
 	// NoRoom says, by guest, what waits for room on a disk there. Lacked names the guests for which something did a short while ago.
 	NoRoom map[string]string
 	Lacked map[string]bool
-	Free   uint64 // bytes on the file system of its state directory
+	// Slow says, by guest, why it would run faster on its replica.
+	Slow map[string]string
+	Free uint64 // bytes on the file system of its state directory
 }
 
 // Well reports that no guest has a reason to leave.
@@ -45,7 +47,7 @@ func (c Condition) Well() bool {
 			return false
 		}
 	}
-	return c.Failing == "" && c.Emptied == "" && len(c.NoRoom) == 0
+	return c.Failing == "" && c.Emptied == "" && len(c.NoRoom) == 0 && len(c.Slow) == 0
 }
 
 // of returns the condition for one guest, to which a network is no better than its card there.
@@ -133,7 +135,8 @@ func (r *Relief) Plan(now time.Duration, guests []pact.Assignment, here Conditio
 			}
 			continue
 		}
-		why := cmp.Or(betterOff(a.Spec.Connected(), here.of(a.Guest), c.of(a.Guest)), roomier(a, here.of(a.Guest), c.of(a.Guest)))
+		from, to := here.of(a.Guest), c.of(a.Guest)
+		why := cmp.Or(betterOff(a.Spec.Connected(), from, to), roomier(a, from, to), faster(a, from, to))
 		if why == "" {
 			continue
 		}
@@ -152,13 +155,22 @@ func (r *Relief) Plan(now time.Duration, guests []pact.Assignment, here Conditio
 // is no better.
 func roomier(a pact.Assignment, here, there Condition) string {
 	why := here.NoRoom[a.Guest]
-	if why == "" || there.Shut || there.Lacked[a.Guest] || there.Free < hostinfo.LittleRoom {
+	if why == "" || there.Shut || there.Lacked[a.Guest] || there.Free < hostinfo.LittleRoom || losesNetwork(a, here, there) {
 		return ""
 	}
-	for _, n := range a.Spec.Connected() {
-		if rank(there.Networks[n.Network()].State) < rank(here.Networks[n.Network()].State) {
-			return ""
-		}
-	}
 	return why + "; the other host has free space"
+}
+
+// faster returns why a guest should leave a slow host, or "". Every other reason for a move outweighs speed.
+func faster(a pact.Assignment, here, there Condition) string {
+	if there.Shut || there.Failing != "" || there.Lacked[a.Guest] || losesNetwork(a, here, there) {
+		return ""
+	}
+	return here.Slow[a.Guest]
+}
+
+func losesNetwork(a pact.Assignment, here, there Condition) bool {
+	return slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool {
+		return rank(there.Networks[n.Network()].State) < rank(here.Networks[n.Network()].State)
+	})
 }

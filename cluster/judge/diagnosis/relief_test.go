@@ -191,3 +191,19 @@ func TestRoomier(t *testing.T) {
 		}
 	}
 }
+
+func TestFaster(t *testing.T) {
+	a, works := pact.Assignment{Guest: "g", Spec: pact.Spec{Nets: twoNets}}, nets(fencing.Works, fencing.Works)
+	here := Condition{Networks: works, Slow: map[string]string{"g": "stalls"}}
+	if here.Well() || faster(a, here, Condition{Networks: works}) != "stalls" {
+		t.Error("the guest stays on a slow host")
+	}
+	for _, there := range []Condition{
+		{Networks: nets(fencing.Works, fencing.Lost)}, {Networks: works, Shut: true}, {Networks: works, Failing: "memory"},
+		{Networks: works, Lacked: map[string]bool{"g": true}},
+	} {
+		if faster(a, here, there) != "" {
+			t.Errorf("the guest moves to %+v", there)
+		}
+	}
+}

@@ -89,7 +89,7 @@ func word(f link.Fact, on string) told {
 		return also("%s is requesting a failover: %s", on, f.Text)
 	case link.FactCatchUp:
 		return also("the guest is waiting for the replica to catch up")
-	case link.FactStream:
+	case link.FactStream, link.FactEvacuate:
 		return told{}
 	case link.FactMemoryCopy, link.FactSwitchover, link.FactFallback, link.FactNoMirror, link.FactAwaitsBoot, link.FactBooting:
 		return told{} // see mirror.go

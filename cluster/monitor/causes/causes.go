@@ -46,6 +46,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 			all = append(all, a)
 		}
 		all = append(all, alone(&g.Assignment)...)
+		all = append(all, degraded(g)...)
 		all = append(all, halted(&g.Assignment)...)
 		all = append(all, unfit(g)...)
 		all = append(all, disks(g)...)

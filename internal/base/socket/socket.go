@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,6 +34,12 @@ func Info(c net.Conn) (info *unix.TCPInfo, ok bool) {
 	info = new(unix.TCPInfo)
 	err := Do(c, func(fd int) error { return tcpInfo(fd, info) })
 	return info, err == nil
+}
+
+// ReceivedWithin reports that the kernel has lately received data on a TCP connection, whether or not it has been read.
+func ReceivedWithin(c net.Conn, d time.Duration) bool {
+	i, ok := Info(c)
+	return ok && time.Duration(i.Last_data_recv)*time.Millisecond < d
 }
 
 // smallBytes is what an empty socket always takes. Linux grants each one 4 KiB even when it is short of memory (tcp_wmem_schedule), and counts its own

@@ -1,0 +1,170 @@
+package lockstep
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/lockstep/core"
+)
+
+const (
+	// probeEvery is the mean interval of health probes.
+	probeEvery = 200 * time.Millisecond
+	// reportValid is how long the replica's report counts.
+	reportValid = 2 * time.Second
+	// idleAfter is how long after its last output a guest counts as not using the link.
+	idleAfter = 2 * time.Second
+)
+
+// pairHealth is what the primary knows of both hosts and the links between them. The Engine's mutex guards it.
+type pairHealth struct {
+	host       vitals.Host
+	replica    vitals.Report
+	reportedAt time.Duration
+
+	peer     pact.Party           // of the latest stream
+	links    map[int]*vitals.Link // by their number
+	link     *vitals.Link         // that of the latest stream
+	sequence uint64               // of the latest probe
+	released uint64               // frames, as of outputAt
+	outputAt time.Duration
+
+	badLink  bool
+	evacuate string // why the guest should be switched over; "": it should not
+}
+
+// connected notes a new stream. A link keeps its history for as long as it leads to the same host.
+func (h *pairHealth) connected(s *stream, now time.Duration) {
+	if h.peer.Host != s.party.Host {
+		h.links = map[int]*vitals.Link{}
+	}
+	if h.links[s.link] == nil {
+		h.links[s.link] = &vitals.Link{}
+	}
+	h.link, h.reportedAt = h.links[s.link], 0
+	h.link.Connected(now, s.party != h.peer)
+	h.peer = s.party
+}
+
+func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
+	h.replica, h.reportedAt = vitals.Report(m.Report), now
+	if m.Sequence == h.sequence && h.link.Waiting() {
+		h.link.Echoed(now, h.host)
+	}
+}
+
+// delaysOutput reports that the replica or the link is to blame for the guest's slowness.
+func (h *pairHealth) delaysOutput() bool { return h.link != nil && h.link.Delayed.Degraded() }
+
+func (h *pairHealth) facts() (all []link.Fact) {
+	if h.badLink {
+		all = append(all, link.Fact{Kind: link.FactDegraded, Host: h.peer.Host, Cause: link.PartLink, Text: h.linkProblem()})
+	}
+	if h.evacuate != "" {
+		all = append(all, link.Fact{Kind: link.FactEvacuate, Text: h.evacuate})
+	}
+	return all
+}
+
+func (h *pairHealth) linkProblem() string {
+	return "the replication link to " + h.peer.Host + " is unreliable or much slower than usual"
+}
+
+// checkHealth runs once a pulse.
+func (t *twin) checkHealth(now time.Duration) {
+	h, s := &t.health, t.live()
+	if t.cfg.Vitals == nil || h.link == nil {
+		return
+	}
+	h.host, h.evacuate = t.cfg.Vitals(), ""
+	if n := t.e.stats.framesReleased; n != h.released || t.e.out.Held() > 0 {
+		h.released, h.outputAt = n, now
+	}
+	h.link.Sample(now, t.cfg.Heartbeat, t.e.core.Gated() && now-h.outputAt < idleAfter, h.host, h.replica)
+	wasBad := h.badLink
+	if h.badLink = h.link.Degraded(now, h.host, h.replica); h.badLink && !wasBad {
+		why := h.linkProblem()
+		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
+	}
+	if s == nil || !t.e.core.Steady() || h.reportedAt == 0 || now-h.reportedAt > reportValid+t.cfg.Silence {
+		return
+	}
+	var restartDelay time.Duration
+	if a := t.e.core.Assignment(); a.Mirrored {
+		restartDelay = a.Spec.RestartDelay()
+	}
+	switch action, why := vitals.Decide(h.host, h.replica, restartDelay); action {
+	case vitals.Surrender:
+		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
+		t.e.step(core.Faulty{Why: why})
+	case vitals.SwitchOver:
+		h.evacuate = why
+	case vitals.Stay:
+		if h.link.Slow.Degraded() && s.links == t.calls.Links() && s.links.Faster(now, h.link.RTT) {
+			h.link.Forgive()
+			s.links.Slow(s.link)
+			t.move(s, now, "much slower than usual, and slower than another link")
+		}
+	}
+}
+
+// DiskHangs gives the guest to a replica that does not report its health, and says whether it did. Until level 5: there are such replicas.
+func (e *Engine) DiskHangs(why string) bool {
+	e.mu.Lock()
+	defer e.unlock()
+	if e.twin.health.reportedAt != 0 {
+		return false // see checkHealth
+	}
+	e.step(core.Faulty{Why: why})
+	return true
+}
+
+// probe sends health probes until the stream ends. It also keeps the stream alive while a large epoch holds up the sender or the pulse.
+func (t *twin) probe(s *stream) {
+	tick := fencing.NewTicker(t.cfg.Now, t.cfg.Heartbeat, t.cfg.Self.String())
+	defer tick.Stop()
+	for p := (prober{}); ; tick.Next() {
+		select {
+		case <-s.closed:
+			return
+		case <-tick.C:
+		}
+		if m := p.next(t, s); m != nil && !t.write(s, m) {
+			return
+		}
+	}
+}
+
+// prober is the state of probe.
+type prober struct {
+	supported bool          // by the replica. The daemon may name no peer for a while
+	due       time.Duration // the next probe
+	probed    uint64        // bytes written to the stream before the last one
+	written   uint64        // as of the last tick
+}
+
+// next returns the message that is due, or nil.
+func (p *prober) next(t *twin, s *stream) *checkpoint.Health {
+	t.e.mu.Lock()
+	defer t.e.mu.Unlock()
+	h, now, peer, written := &t.health, t.cfg.Now(), t.calls.Peer(), s.out.written.Load()
+	idle := written == p.written
+	p.written = written
+	p.supported = p.supported || peer.Health && peer.Party == s.party
+	switch {
+	case !p.supported || !s.up || now-t.e.lastPulse > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
+	case now >= p.due && !h.link.Waiting():
+		h.sequence++
+		h.link.Sent(now, written-p.probed)
+		// The interval varies, so that probes don't fall in step with a periodic fault.
+		p.due, p.probed = now+probeEvery/2+probeEvery*time.Duration(h.sequence*7%16)/16, written
+		return &checkpoint.Health{Sequence: h.sequence, TestDisk: h.host.SuspectsDisk() && t.e.core.Steady()}
+	case idle && now-s.lastSent > t.cfg.Heartbeat*5/4:
+		return &checkpoint.Health{}
+	}
+	return nil
+}

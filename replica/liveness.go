@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/internal/base/socket"
+)
+
+const (
+	// reportEvery is how often a replica reports its health while it gets no probes, for example because it can't read them.
+	reportEvery = 500 * time.Millisecond
+	// blockedAfter is how long a replica may leave its stream unread before it counts as impaired.
+	blockedAfter = time.Second
+)
+
+// Monitor knows the health of this host.
+type Monitor interface {
+	// Report returns at once. With testDisk it also starts a test write, for later reports.
+	Report(testDisk bool) vitals.Report
+	// Impaired is vitals.Host.Impaired.
+	Impaired() bool
+}
+
+// beginWait and endWait surround every wait that is not for this host's own work. Only that time can be the primary's silence.
+func (x *session) beginWait() {
+	if x.waits.Add(1) == 1 {
+		x.resumed.Store(true)
+	}
+}
+
+func (x *session) endWait() { x.waits.Add(-1) }
+
+// peerWriter counts writes as waits: a dead primary reads nothing.
+type peerWriter struct{ x *session }
+
+func (w peerWriter) Write(p []byte) (int, error) {
+	w.x.beginWait()
+	defer w.x.endWait()
+	return w.x.conn.Write(p)
+}
+
+// Busy reports that the replica is working on what it has read, instead of waiting for the primary.
+func (s *Side) Busy() bool {
+	x := s.current.Load()
+	return x != nil && x.waits.Load() == 0
+}
+
+// excuseOwnDelay keeps the time in which this host did not read its stream from counting as silence. It runs before each check of the detector.
+func (s *Side) excuseOwnDelay(now time.Duration) {
+	x := s.current.Load()
+	if x == nil {
+		return
+	}
+	resumed, unheard := x.resumed.Swap(false), now-s.Heard()
+	if unheard < s.cfg.Silence/2 {
+		return
+	}
+	if resumed || x.waits.Load() == 0 || socket.ReceivedWithin(x.conn, s.cfg.Silence/4) {
+		s.silence.Heard(now)
+		if unheard > blockedAfter {
+			s.noteOutage(now)
+		}
+	}
+}
+
+// noteOutage remembers that the stream was interrupted although the primary was alive.
+func (s *Side) noteOutage(now time.Duration) { s.unreliableUntil.Store(int64(now + vitals.RecentFor)) }
+
+// impaired reports that this host or its link is a likelier cause of a lost stream than the primary.
+func (s *Side) impaired() bool {
+	return s.cfg.Monitor != nil && (s.cfg.Monitor.Impaired() || s.cfg.Clock() < time.Duration(s.unreliableUntil.Load()))
+}
+
+// report answers a probe. An empty one makes a report that echoes nothing.
+func (x *session) report(probe checkpoint.Health) error {
+	if x.s.cfg.Monitor == nil {
+		return nil
+	}
+	x.reported.Store(int64(x.s.cfg.Clock()))
+	return x.write(&checkpoint.Health{Sequence: probe.Sequence, Report: checkpoint.HealthReport(x.s.cfg.Monitor.Report(probe.TestDisk))})
+}
+
+// reportDue is false until a probe has shown that the primary understands reports.
+func (x *session) reportDue() bool {
+	last := time.Duration(x.reported.Load())
+	return last != 0 && x.s.cfg.Clock()-last > reportEvery
+}

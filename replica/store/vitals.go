@@ -1,0 +1,66 @@
+package store
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/replica/mark"
+)
+
+// access is Do for an operation whose latency counts for the storage's health. excused is time that it may spend waiting for something else.
+func (w *Watch) access(f *vitals.File, kind vitals.Access, bytes int64, excused time.Duration, fn func() error) error {
+	w.mu.Lock()
+	o := w.storage.Begin(w.now(), f, kind, bytes, excused)
+	w.mu.Unlock()
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.storage.End(w.now(), o)
+	}()
+	return w.Do(func() error {
+		if w.Intercept != nil {
+			if err := w.Intercept(f.Journal, kind); err != nil {
+				return err
+			}
+		}
+		return fn()
+	})
+}
+
+// now is the time since its first call; w.mu is held.
+func (w *Watch) now() time.Duration {
+	if w.began.IsZero() {
+		w.began = time.Now()
+	}
+	return time.Since(w.began)
+}
+
+// backupDelay is how long a write may wait for a backup, which is not the disk's fault.
+func (d *Disk) backupDelay() time.Duration {
+	if d.backup.Load() == nil {
+		return 0
+	}
+	return preserveTime
+}
+
+// Sample is vitals.Storage.Sample.
+func (w *Watch) Sample(period, tolerance time.Duration) vitals.StorageSample {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.storage.Sample(w.now(), period, tolerance)
+}
+
+// Sample is vitals.Storage.Sample for the store's own operations.
+func (s *Store) Sample(period, tolerance time.Duration) vitals.StorageSample {
+	return s.watch.Sample(period, tolerance)
+}
+
+// TestWrite does what a failover would wait for, without changing anything: it flushes the disks and rewrites their marks.
+func (s *Store) TestWrite() error {
+	return s.w.do(func() error {
+		if err := s.w.syncDisks(); err != nil {
+			return err
+		}
+		return s.setMarks(func(m *mark.Mark) bool { return m.State != mark.None })
+	})
+}

@@ -1,0 +1,164 @@
+package pair
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/monitor/causes"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/picture"
+)
+
+// Where a part fails.
+const (
+	onPrimary = "primary"
+	onReplica = "replica"
+	onWitness = "witness"
+	onBoth    = "both hosts"
+)
+
+// cell is one combination of the fault table.
+type cell struct {
+	part, kind, place string
+	lasts             time.Duration
+}
+
+// observation is what a cell did to the guest.
+type observation struct {
+	epochs, usual int   // a second before the fault: epochs and replies
+	replies       []int // in each second of the fault
+	wait          time.Duration
+	alarmAfter    time.Duration // 0: no alarm named the part
+	wrongAlarm    string
+	decisions     map[pact.Kind]int
+	restarts      int
+	moved         bool
+}
+
+// service is the percentage of the usual replies in the worst 15 s.
+func (o observation) service() int {
+	const seconds = 15
+	worst := 100
+	for i := seconds; i <= len(o.replies); i++ {
+		sum := 0
+		for _, n := range o.replies[i-seconds : i] {
+			sum += n
+		}
+		worst = min(worst, 100*sum/seconds/o.usual)
+	}
+	return worst
+}
+
+// second lets one pass, and returns its replies.
+func (w *world) second() int {
+	w.client.mu.Lock()
+	w.client.replies = 0
+	w.client.mu.Unlock()
+	w.sleep(time.Second)
+	w.client.mu.Lock()
+	defer w.client.mu.Unlock()
+	return w.client.replies
+}
+
+// observe injects a cell's fault, and returns when the guest is protected again.
+func (w *world) observe(c cell) (o observation) {
+	w.sleep(2 * time.Second)
+	a, epochs := w.assignment(), w.primaryStatus().Epochs
+	o.usual = w.second()
+	o.epochs = int(w.primaryStatus().Epochs - epochs)
+	from := w.snapshot().Index()
+	f := &partFault{part: c.part, kind: c.kind, began: time.Now(), until: time.Now().Add(c.lasts)}
+	f.host = map[string]string{onPrimary: a.Primary.Host, onReplica: a.Replica.Host, onWitness: witnessName}[c.place]
+	w.inject(f)
+	for time.Now().Before(f.until) && !w.broken() {
+		o.replies = append(o.replies, w.second())
+		for _, alarm := range w.degradedAlarms() {
+			if f.isNamedBy(alarm) {
+				o.alarmAfter = cmp.Or(o.alarmAfter, time.Since(f.began))
+			} else {
+				o.wrongAlarm = alarm.Text
+			}
+		}
+	}
+	w.sleep(time.Second)
+	w.respite()
+	w.client.replied() // ends a wait that is still open
+	w.client.mu.Lock()
+	o.wait = w.client.longest
+	w.client.mu.Unlock()
+	o.decisions, o.moved = w.decisionsAfter(from), w.assignment().Tenure != a.Tenure
+	w.mu.Lock()
+	o.restarts = w.counts["cold starts"] - 1
+	w.mu.Unlock()
+	w.resting.Store(true)
+	for end := time.Now().Add(patience); len(w.degradedAlarms()) > 0 && !w.broken(); w.sleep(time.Second) {
+		if time.Now().After(end) {
+			w.violation("progress", "the alarm outlasts the fault: %s", w.degradedAlarms()[0].Text)
+		}
+	}
+	return o
+}
+
+func (w *world) decisionsAfter(index uint64) map[pact.Kind]int {
+	w.leader.mu.Lock()
+	defer w.leader.mu.Unlock()
+	all, state := map[pact.Kind]int{}, pact.NewState()
+	for i, c := range w.leader.log {
+		before, _ := state.Guest(guestName)
+		if v := state.Apply(c, uint64(i+1)); v.Assignment.Term > before.Term && uint64(i) >= index {
+			all[c.Kind]++
+		}
+	}
+	return all
+}
+
+func (w *world) inject(f *partFault) {
+	w.trace("== %s of %q: %s", f.part, f.host, f.kind)
+	w.hardware.fault.Store(f)
+	for _, h := range w.hosts {
+		if f.host != "" && f.host != h.name {
+			continue
+		}
+		if h.hurt.Store(true); f.part == link.PartCPU {
+			w.undo.Go(func() { h.stall(f) })
+		}
+	}
+}
+
+// stall stops a host's processes, in the pattern of a fault.
+func (h *host) stall(f *partFault) {
+	stop, run := time.Until(f.until), time.Duration(0)
+	switch f.kind {
+	case slower:
+		stop, run = 49500*time.Microsecond, 500*time.Microsecond
+	case intermittent:
+		stop, run = 60*time.Millisecond, 7*time.Millisecond
+	case stallsOnce:
+		stop, run = 3*time.Second, stop-3*time.Second
+	}
+	for ; time.Now().Before(f.until); time.Sleep(stop + run) {
+		for _, p := range h.living() {
+			p.stand(stop)
+		}
+	}
+}
+
+func (f *partFault) isNamedBy(a alarms.Alarm) bool {
+	part := cmp.Or(map[string]string{stateDir: link.PartJournal, firstLink: link.PartLink}[f.part], f.part)
+	return a.Guest == guestName && a.Subject == part && (a.Host == f.host || f.host == "" || part == link.PartLink)
+}
+
+func (w *world) degradedAlarms() []alarms.Alarm {
+	g := picture.Guest{Assignment: w.assignment()}
+	for _, h := range w.hosts {
+		for _, p := range h.living() {
+			g.Processes = append(g.Processes, picture.Process{Host: h.name, ProcessInfo: peers.ProcessInfo{Status: p.status()}})
+		}
+	}
+	all := causes.Find(&picture.Picture{Guests: []picture.Guest{g}})
+	return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestDegraded })
+}

@@ -1,0 +1,187 @@
+package pair
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// What Pollux does about a fault.
+const (
+	stays      = "Keeps the guest in place"
+	goesSolo   = "Continues without the replica"
+	switches   = "Switches over"
+	failsOver  = "Fails over"
+	eitherHost = "Continues on either host alone"
+	otherLink  = "Uses the other link"
+)
+
+// faultRow is a row of the manual's table. It stands for all combinations of its parts, kinds and places, in every mode.
+type faultRow struct {
+	parts, kinds, places []string
+	response             string
+	wait, mirrorWait     float64 // the longest that a client may wait, in seconds; 0: until the fault ends
+	slow                 bool    // service may drop below half
+}
+
+func of(all ...string) []string { return all }
+
+var faultTable = []faultRow{
+	{of(link.PartDisk), of(hangs), of(onPrimary), failsOver, 9, 11, true},
+	{of(link.PartDisk), of(failing), of(onPrimary), failsOver, 0.5, 0.5, false},
+	{of(link.PartDisk), of(slower, intermittent), of(onPrimary), switches, 2, 2, true},
+	{of(link.PartDisk), of(slower, intermittent), of(onBoth), stays, 2, 2, true},
+	{of(link.PartDisk, link.PartCPU), of(hangs), of(onBoth), stays, 0, 0, true},
+	{of(link.PartDisk, link.PartJournal, stateDir), of(hangs), of(onReplica), goesSolo, 6, 6, false},
+	{of(link.PartDisk, link.PartJournal, stateDir), of(failing), of(onReplica), goesSolo, 0.5, 0.5, false},
+	{of(link.PartDisk, link.PartJournal, stateDir), of(slower, intermittent), of(onReplica), stays, 4, 4, true},
+	{of(link.PartJournal, stateDir), of(hangs, slower, intermittent, failing), of(onPrimary), stays, 0.1, 0.1, false},
+	{of(link.PartCPU), of(hangs), of(onPrimary), failsOver, 0.5, 11, true},
+	{of(link.PartCPU), of(stallsOnce), of(onPrimary), eitherHost, 0.5, 3.5, false},
+	{of(link.PartCPU), of(slower, intermittent), of(onPrimary), switches, 0.5, 0.5, true},
+	{of(link.PartCPU), of(hangs, stallsOnce), of(onReplica), goesSolo, 0.5, 0.5, false},
+	{of(link.PartCPU), of(slower, intermittent), of(onReplica, onBoth), stays, 0.5, 0.5, true},
+	{of(link.PartLink), of(hangs), of(onBoth), eitherHost, 0.5, 0.5, false},
+	{of(link.PartLink), of(oneWay), of(onPrimary, onReplica), eitherHost, 0.5, 0.5, false},
+	{of(link.PartLink), of(failing), of(onBoth), eitherHost, 6, 6, true},
+	{of(link.PartLink), of(slower, intermittent), of(onBoth), stays, 0.5, 0.5, true},
+	{of(firstLink), of(hangs, slower, intermittent, failing), of(onBoth), otherLink, 0.5, 0.5, true},
+	{of(clusterLink), of(hangs, slower, intermittent, failing, oneWay), of(onPrimary, onReplica, onWitness), stays, 0.1, 0.1, false},
+	{of(stateDir), of(hangs, slower, intermittent, failing), of(onWitness), stays, 0.1, 0.1, false},
+	{of(link.PartCPU), of(hangs, slower, intermittent), of(onWitness), stays, 0.1, 0.1, false},
+}
+
+func (r faultRow) cells() (all []cell) {
+	for _, part := range r.parts {
+		for _, kind := range r.kinds {
+			for _, place := range r.places {
+				c := cell{part, kind, place, 20 * time.Second}
+				if kind == hangs && r.response != stays {
+					c.lasts = 36 * time.Second // beyond store.DefaultHangLimit
+				}
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// onServers runs a script on a guest under load.
+func onServers(t *testing.T, s stage, mode pact.OutputMode, twoLinks bool, script func(*world)) {
+	t.Helper()
+	s.quiet, s.setUp = true, func(w *world) { w.hardware, w.mode, w.twoLinks = &hardware{}, mode, twoLinks }
+	w := s.run(t, 1, []incident{{kind: "script", script: script}}, *trace)
+	if w.failed != nil {
+		t.Errorf("%s: %s", w.failed.rule, w.failed.what)
+	}
+	if t.Failed() {
+		t.Log(w.tell(80))
+	}
+}
+
+func runFaults(t *testing.T, wanted func(cell, pact.OutputMode) bool) {
+	t.Helper()
+	t.Setenv("TMPDIR", "/dev/shm")
+	s := newStage(t)
+	for _, r := range faultTable {
+		for _, c := range r.cells() {
+			for _, mode := range []pact.OutputMode{"", pact.AlwaysLockstep, pact.Mirror} {
+				if !wanted(c, mode) {
+					continue
+				}
+				t.Run(fmt.Sprintf("%s/%s/%s/%s", c.part, c.kind, c.place, mode.Named()), func(t *testing.T) {
+					onServers(t, s, mode, c.part == firstLink, func(w *world) { r.check(t, c, mode, w.observe(c)) })
+				})
+			}
+		}
+	}
+}
+
+// check adds to the checks of every schedule, which find lost writes, needless reboots and protection that does not return.
+func (r faultRow) check(t *testing.T, c cell, mode pact.OutputMode, o observation) {
+	t.Helper()
+	t.Logf("longest wait %v, service %d %%, alarm after %v, %v", o.wait.Round(time.Millisecond), o.service(), o.alarmAfter, o.decisions)
+	if o.usual < 1000 || o.epochs < 1000 && !mode.Runs() {
+		t.Errorf("the load is only %d replies and %d epochs a second", o.usual, o.epochs)
+	}
+	limit, restarts := r.wait, 0
+	if mode == pact.Mirror {
+		if limit = r.mirrorWait; r.response == failsOver {
+			restarts = 1
+		}
+	}
+	if limit != 0 && o.wait.Seconds() > limit || o.restarts != restarts {
+		t.Errorf("a wait of %v and %d restarts, want at most %v s and %d", o.wait, o.restarts, limit, restarts)
+	}
+	frozen := c.part == link.PartCPU && limit == 0 // neither host can raise an alarm; the witness reports the guest as down
+	if o.service() < 50 && !r.slow || o.service() < 20 && !frozen && (o.alarmAfter == 0 || o.alarmAfter > 30*time.Second) {
+		t.Errorf("replies a second: %v, alarm after %v", o.replies, o.alarmAfter)
+	}
+	if o.wrongAlarm != "" {
+		t.Errorf("an alarm blames a healthy part: %s", o.wrongAlarm)
+	}
+	if !o.shows(r.response) {
+		t.Errorf("decisions: %v, want: %s", o.decisions, r.response)
+	}
+}
+
+func (o observation) shows(response string) bool {
+	failovers, switchovers, solos := o.decisions[pact.Promote]+o.decisions[pact.Surrender], o.decisions[pact.Switchover], o.decisions[pact.GoSolo]
+	switch response {
+	case goesSolo:
+		return !o.moved && solos > 0
+	case switches:
+		return switchovers == 1 && failovers == 0
+	case failsOver:
+		return switchovers == 0 && failovers == 1
+	case eitherHost:
+		return switchovers == 0 && failovers+solos > 0
+	case otherLink:
+		return len(o.decisions) == 0 && o.replies[len(o.replies)-1] > o.usual/2
+	}
+	return len(o.decisions) == 0
+}
+
+func TestFaultTable(t *testing.T) { runFaults(t, func(cell, pact.OutputMode) bool { return true }) }
+
+// TestFaultSample runs one cell for each mechanism.
+func TestFaultSample(t *testing.T) {
+	sample := [][3]string{
+		{link.PartDisk, hangs, onReplica}, {link.PartDisk, hangs, onPrimary}, {link.PartDisk, slower, onPrimary}, {link.PartDisk, slower, onBoth},
+		{link.PartCPU, intermittent, onPrimary}, {link.PartCPU, intermittent, onReplica}, {link.PartLink, failing, onBoth}, {firstLink, slower, onBoth},
+	}
+	runFaults(t, func(c cell, mode pact.OutputMode) bool {
+		return mode == "" && slices.Contains(sample, [3]string{c.part, c.kind, c.place}) || mode == pact.Mirror && c.kind == stallsOnce && c.place == onPrimary
+	})
+}
+
+func (r faultRow) markdown() string {
+	clients := fmt.Sprintf("A wait of up to %v s", r.wait)
+	switch {
+	case r.wait == 0:
+		clients = "No replies until the fault ends"
+	case r.response == failsOver:
+		clients += fmt.Sprintf("; if mirrored, a reboot within %v s", r.mirrorWait)
+	case r.mirrorWait != r.wait:
+		clients += fmt.Sprintf("; if mirrored, %v s", r.mirrorWait)
+	case r.slow:
+		clients = fmt.Sprintf("Slower replies, waits of up to %v s", r.wait)
+	}
+	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", strings.Join(r.parts, ", "), strings.Join(r.kinds, ", "), strings.Join(r.places, ", "), clients, r.response)
+}
+
+func TestManualHasTheFaultTable(t *testing.T) {
+	var table strings.Builder
+	for _, r := range faultTable {
+		table.WriteString(r.markdown())
+	}
+	if page, err := os.ReadFile("../../docs/faults.md"); err != nil || !strings.Contains(string(page), "---|\n"+table.String()+"\n") {
+		t.Errorf("docs/faults.md (error: %v) must have these rows:\n%s", err, &table)
+	}
+}
