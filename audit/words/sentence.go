@@ -268,7 +268,7 @@ func fault(e *event) string {
 		"memory":       "a memory page of {guest} is damaged on {member}",
 		"link":         "the link of {guest} from {member}[ to {address}] is {state}[: {reason:text}]",
 		"room":         "{guest} is out of disk space on {member}[: {reason:text}]",
-		"degraded": "{guest} is degraded on {member}[: {reason:text}]",
+		"degraded":     "{guest} is degraded on {member}[: {reason:text}]",
 		"tpm":          "the TPM of {guest} has failed on {member}[: {reason:text}]",
 		"kvm":          "KVM on {member} can no longer run {guest}[: {reason:text}]",
 		"reset":        "{guest} can't reboot on {member}[: {reason:text}]",

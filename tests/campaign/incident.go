@@ -16,7 +16,7 @@ const (
 	DaemonEnd  Kind = "daemon-end"  // the daemon is told to end: its guests are switched over
 	Power      Kind = "power"       // the machine is gone at once
 	Hang       Kind = "hang"        // all that runs on the machine stands still
-	Stutter Kind = "stutter" // the machine stalls again and again, each time for less than the silence timeout
+	Stutter    Kind = "stutter"     // the machine stalls again and again, each time for less than the silence timeout
 	Isolate    Kind = "isolate"     // all cables of the machine are cut
 	Cable      Kind = "cable"       // one of its replication cables is cut, and the other one does
 	Link       Kind = "link"        // all its replication cables are cut
@@ -27,7 +27,7 @@ const (
 	Narrow     Kind = "narrow"      // one of them, or both, take small packets only, and tell nobody
 	Memory     Kind = "memory"      // a page of the guest's memory is damaged
 	Disk       Kind = "disk"        // the guest's disk fails there
-	DiskHang Kind = "disk-hang" // the guest's disk stops responding there
+	DiskHang   Kind = "disk-hang"   // the guest's disk stops responding there
 	Switchover Kind = "switchover"  // an operator exchanges the roles
 	Reset      Kind = "reset"       // an operator resets the guest
 	Mode       Kind = "mode"        // an operator changes between mirror mode and fault tolerance
@@ -66,8 +66,8 @@ var effects = map[Kind]effect{
 	DaemonEnd:  {word: true},
 	Power:      {word: true, copy: true},
 	Hang:       {word: true, copy: true},
-	Stutter: {word: true, copy: true},
-	DiskHang: {copy: true},
+	Stutter:    {word: true, copy: true},
+	DiskHang:   {copy: true},
 	Isolate:    {word: true, copy: true},
 	Cable:      {line: true},
 	Link:       {line: true},
