@@ -25,6 +25,7 @@ type pairHealth struct {
 	host       vitals.Host
 	replica    vitals.Report
 	reportedAt time.Duration
+	pulseAt    time.Duration // unlike Engine.lastPulse, only the pulse advances it
 
 	peer     pact.Party           // of the latest stream
 	links    map[int]*vitals.Link // by their number
@@ -77,7 +78,7 @@ func (h *pairHealth) linkProblem() string {
 // checkHealth runs once a pulse.
 func (t *twin) checkHealth(now time.Duration) {
 	h, s := &t.health, t.live()
-	if t.cfg.Vitals == nil || h.link == nil {
+	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
 		return
 	}
 	h.host, h.evacuate = t.cfg.Vitals(), ""
@@ -156,7 +157,7 @@ func (p *prober) next(t *twin, s *stream) *checkpoint.Health {
 	p.written = written
 	p.supported = p.supported || peer.Health && peer.Party == s.party
 	switch {
-	case !p.supported || !s.up || now-t.e.lastPulse > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
+	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
 	case now >= p.due && !h.link.Waiting():
 		h.sequence++
 		h.link.Sent(now, written-p.probed)
