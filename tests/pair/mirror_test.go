@@ -145,21 +145,24 @@ func TestMirrorForgetsDamagedPages(t *testing.T) {
 func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
-	s.quiet = true
+	s.quiet, s.setUp = true, func(w *world) { w.twoLinks = true }
 	moved := 0
 	for n := range 12 {
 		var a pact.Assignment
-		first, delay := incident{kind: "mode", n: 1}, time.Duration(n)*time.Millisecond
+		first, last := incident{kind: "mode", n: 1}, incident{kind: "link fails in a copy", after: silence, long: time.Duration(n) * time.Millisecond}
 		if n%2 == 0 { // without that incident one epoch takes all pages, so the one that is lost is the last
-			first, delay = incident{kind: "script", script: (*world).toggleMode}, 0
+			first, last.kind, last.script = incident{kind: "script", script: (*world).toggleMode}, "script", loseCopiedPages
 		}
 		w := s.run(t, uint64(n), []incident{
 			first,
 			{kind: "script", after: time.Second / 2, script: func(w *world) { a = w.assignment(); w.resting.Store(true) }},
-			{kind: "link fails in a copy", after: silence, long: delay},
+			last,
 		}, false)
 		if w.failed != nil {
 			t.Fatalf("run %d: %s: %s\n%s", n, w.failed.rule, w.failed.what, w.tell(60))
+		}
+		if w.counts["repairs logged"] > 0 { // the scrub can be quicker than the final comparison
+			t.Fatalf("run %d: the scrub had to repair the copy\n%s", n, w.tell(60))
 		}
 		if w.assignment().Term == a.Term+1 { // a move can also fail on late messages, and go through solo
 			moved += w.counts["memory copies interrupted"]
@@ -168,4 +171,14 @@ func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 	if moved < 3 {
 		t.Errorf("only %d streams have moved during a copy", moved)
 	}
+}
+
+// loseCopiedPages starts a memory copy and breaks the link after the pages were sent, and before the mirror has read any.
+func loseCopiedPages(w *world) {
+	w.process(w.assignment().Replica).stand(silence / 4)
+	w.setMode(w.mode)
+	if w.sleep(silence / 5); w.copiesMemory() {
+		w.count("memory copies interrupted")
+	}
+	w.net.breakLink(w.usedLink())
 }

@@ -184,6 +184,9 @@ func (w *world) all() []*process {
 // noted is what goes into a host's event log.
 func (w *world) noted(p *process, kind audit.Kind, detail map[string]any) {
 	w.trace("%v logs %s %v", p, string(kind), fmt.Sprint(detail))
+	if kind == audit.Heal {
+		w.count("repairs logged")
+	}
 }
 
 // chosen is where a replica of the guest is wanted.
