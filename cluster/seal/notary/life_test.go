@@ -28,12 +28,14 @@ func TestNoFalseAlarm(t *testing.T) {
 	t.Parallel()
 	for name, happens := range map[string]func(a, b *machine){
 		"a crash in the middle of lines": func(a, b *machine) {
+			heads := strings.Replace(b.copyOf(a, seal.Events), seal.RecordsFile, seal.HeadsFile, 1)
+			b.c.eventually("b has stored a head of a", func() bool { _, err := os.Stat(heads); return err == nil })
 			a.stop()
 			b.stop()
 			a.add(a.log(), fmt.Sprintf(`{"seq":%d,"time":"20`, bytes.Count(a.read(a.log()), []byte("\n"))+1))
 			a.add(a.copyOf(a, seal.Events), "a record without its head\nand half")
 			b.add(b.copyOf(a, seal.Events), "\x00\x00\x00")
-			b.add(strings.Replace(b.copyOf(a, seal.Events), seal.RecordsFile, seal.HeadsFile, 1), "pollux/c1/")
+			b.add(heads, "pollux/c1/")
 			a.add(a.path("chronicle", "2026-01.jsonl"), `{"look":`)
 			a.start().order("x")
 			b.start()
