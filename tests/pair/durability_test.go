@@ -52,7 +52,13 @@ func (w *world) untilRunIsAhead(replica *process) {
 		if replica.m.branch == nil || !replica.m.running || s.EpochCaptured != s.EpochAcked {
 			return !w.mode.Runs()
 		}
-		return slices.ContainsFunc(seen.disk[:], func(value uint32) bool { return uint64(value) > common.id })
+		for block, value := range seen.disk {
+			// The loss of a write to an empty block can pass for a later write of zeros.
+			if uint64(value) > common.id && !common.maybe(block, 0) {
+				return true
+			}
+		}
+		return false
 	})
 }
 
