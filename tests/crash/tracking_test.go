@@ -146,3 +146,38 @@ func (h *trackedHost) recover(dir string, enabled bool) error {
 	}
 	return err
 }
+
+// A power loss can keep appended checksums but not the file's new size. They must not reappear when the file grows: a stale
+// checksum makes an outdated copy look like the good one.
+func TestLostChecksumsStayLost(t *testing.T) {
+	fs, dir := shim.Mount(t)
+	random := rand.New(rand.NewPCG(4, 9))
+	for try := range 40 {
+		v, h := fs.NewVolume(dir), &trackedHost{}
+		h.openAndWrite(t, v, "old", 0, 1, 6)
+		h.TakeBase(checkpoint.BaseID{1})
+		h.Scrub(0, 0, 2*cbt.BlockBytes, nil)
+		left := v.Lose(shim.Chance(random))
+		h.Close()
+		h.openAndWrite(t, left, "new", 1)
+		h.Scrub(0, 6*cbt.BlockBytes, cbt.BlockBytes, nil)
+		h.Scrub(0, 0, 2*cbt.BlockBytes, nil)
+		if damage := h.Disks()[0].Damage(); len(damage) > 0 {
+			t.Errorf("try %d: a write of the guest counts as damage: %v", try, damage)
+		}
+		h.Close()
+		left.Remove()
+	}
+}
+
+func (h *trackedHost) openAndWrite(t *testing.T, v *shim.Volume, text string, blocks ...int64) {
+	t.Helper()
+	if err := h.open(v.Path()); err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range blocks {
+		if _, err := h.Disks()[0].WriteAt([]byte(text), block*cbt.BlockBytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -117,9 +117,19 @@ func (f *cacheFile) commit(h header) error {
 	return f.Sync()
 }
 
+// settle fixes the content that a crash has left. Entries beyond the file's end would reappear when it grows, and unsynced ones can
+// look like a hole. Writes to the disk would invalidate neither.
+func (f *cacheFile) settle() error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(info.Size()), f.Sync())
+}
+
 // segments returns those that may have entries.
 func (f *cacheFile) segments() (map[int64]bool, error) {
-	if err := f.Sync(); err != nil { // or what a killed process wrote could look like a hole
+	if err := f.settle(); err != nil {
 		return nil, err
 	}
 	all := map[int64]bool{}
