@@ -88,7 +88,6 @@ func (w *worker) applyStash() (writes int, err error) {
 		writes += len(jb.res.writes)
 	}
 	return writes, w.do(func() error {
-		w.interleave = false
 		for _, jb := range jobs {
 			if err := w.apply(jb.res.writes); err != nil {
 				return err

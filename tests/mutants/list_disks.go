@@ -220,5 +220,12 @@ func disks() []Mutant {
 			Wrong:   "w.filling += journal.Size(r.writes)\nif mistaken {\ncheckpoint.Recycle(r.writes)\n}",
 			Package: "./replica/store", Run: "^TestQueuedWritesKeepTheirBuffers$",
 		},
+		{
+			Name:    "epochs are journalled but not applied while a marker waits for disk space",
+			File:    "replica/store/worker.go",
+			There:   `w.backlog, w.interleave = nil, false`,
+			Wrong:   `w.backlog, w.interleave = nil, w.interleave && mistaken`,
+			Package: "./replica/store", Run: "^TestEpochsKeepTheirOrderWhileAMarkerWaitsForSpace$",
+		},
 	}
 }
