@@ -78,6 +78,9 @@ func (w *world) commit(c pact.Command, by *host) (v pact.Verdict, ok bool) {
 	before, _ := r.state.Guest(guestName)
 	v = r.state.Apply(c, uint64(len(r.log)))
 	after := v.Assignment
+	if v.Applied {
+		w.decided(c, before, after) // under the lock, because the checks depend on the order of the log
+	}
 	r.mu.Unlock()
 	if c.Kind != pact.Confirm && c.Kind != pact.Mark || !v.Applied {
 		w.trace("%s by %s%d in term %d (epoch %d): %s -> term %d %s, primary %s%d, replica %s%d", string(c.Kind), c.By.Host, uint64(c.By.Incarnation), uint64(c.Term), uint64(c.Epoch),
@@ -85,9 +88,6 @@ func (w *world) commit(c pact.Command, by *host) (v pact.Verdict, ok bool) {
 	}
 	if c.Kind == pact.Surrender && by != nil && !by.hurt.Load() {
 		w.violation("fault", "nothing of %s has failed, and it gives the guest away: %s", by.name, c.Reason)
-	}
-	if v.Applied {
-		w.decided(c, before, after)
 	}
 	for _, name := range w.names {
 		w.hosts[name].nudge()
