@@ -96,8 +96,10 @@ func (m *memorySync) follow() {
 	}
 }
 
+// copyDue is false during a page repair: the copy would stop at that page or send wrong content, and the repair does not mark it dirty.
 func (m *memorySync) copyDue() bool {
-	return m.off && m.e.core.Mirrored() && m.e.core.NeedsMemory() && !m.e.over
+	e := m.e
+	return m.off && e.core.Mirrored() && e.core.NeedsMemory() && !e.over && !e.core.FetchesPages() && !e.repairs.pages.Busy()
 }
 
 // stop ends the replication of memory, and a copy in progress.

@@ -147,6 +147,7 @@ func (r *repairs) mend(page uint32) {
 		e.mu.Lock()
 		e.stats.heals++
 		e.stats.add(phaseHeal, took)
+		e.memory.follow()
 		e.kick() // a checkpoint may have waited for it
 		e.mu.Unlock()
 		e.log.Warn("a damaged page of guest memory was repaired", zap.Uint32("page", page), zap.Duration("took", took))

@@ -60,6 +60,9 @@ func (c *Core) fetch(page uint32, since pact.Epoch) {
 	c.act(Fetch{Stream: c.stream.id, Page: page, Epoch: since})
 }
 
+// FetchesPages reports whether a damaged page waits for the replica's copy.
+func (c *Core) FetchesPages() bool { return len(c.pages) > 0 }
+
 // fetchAgain asks a replica that goes on where the last stream ended.
 func (c *Core) fetchAgain() {
 	for _, page := range slices.Sorted(maps.Keys(c.pages)) {

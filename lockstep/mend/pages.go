@@ -39,6 +39,16 @@ func (p *Pages) Mending(page uint32) <-chan struct{} {
 	return nil
 }
 
+// Busy reports whether any page is between Mend and Mended.
+func (p *Pages) Busy() bool {
+	for _, d := range p.damaged {
+		if d.mended != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // Copied takes a page from the replica, and returns what the core is to hear of it.
 func (p *Pages) Copied(stream uint64, m *checkpoint.PageCopy) core.Copied {
 	if d := p.damaged[m.Page]; d != nil {

@@ -1,6 +1,8 @@
 package pair
 
 import (
+	"time"
+
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -63,6 +65,7 @@ func (m *machine) FoundDamaged(int) {}
 
 // Heal has to bring what the page held.
 func (m *machine) Heal(page int, data []byte) error {
+	time.Sleep(m.healing)
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	if !m.damaged[page] || m.gaveUp {

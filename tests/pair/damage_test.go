@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
@@ -28,4 +29,27 @@ func TestResyncPassesABadSector(t *testing.T) {
 		_ = disk.Inject(link.DiskFault{Kind: link.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: time.Nanosecond.Seconds()})
 		w.until("the sector is replicated", func() bool { return len(there.Damage()) == 0 })
 	})
+}
+
+func TestMemoryCopyWaitsForAPageRepair(t *testing.T) {
+	t.Setenv("TMPDIR", "/dev/shm")
+	s := newStage(t)
+	s.quiet, s.setUp = true, func(w *world) { w.hurts = true }
+	w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) {
+		w.resting.Store(true) // only a clean page can be repaired
+		w.sleep(5 * time.Second)
+		a := w.assignment()
+		p := w.process(a.Primary)
+		p.m.healing = silence / 2
+		p.m.hurt(1)
+		w.sleep(silence / 10)
+		w.setMode(pact.Mirror)
+		w.until("the guest is mirrored", func() bool { return w.primaryStatus().Mode == link.ModeMirrored })
+		p.switchover()
+		w.sleep(time.Second)
+		w.expect(a, a.Replica, 4, 0)
+	}}}, false)
+	if w.failed != nil {
+		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
+	}
 }
