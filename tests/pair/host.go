@@ -90,6 +90,13 @@ func (h *host) living() []*process {
 	return slices.Clone(h.procs)
 }
 
+// idle reports whether no process runs or is being started.
+func (h *host) idle() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.procs) == 0 && !h.spawning
+}
+
 func (h *host) ended(p *process, code int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -218,7 +225,7 @@ func (h *host) look(d *dice) {
 			return
 		}
 	}
-	if !exists && len(procs) == 0 && h.last.Guest != "" && !volume.Broken() {
+	if !exists && h.idle() && h.last.Guest != "" && !volume.Broken() {
 		err := disks.SetAside(configOf(volume), guestName, h.last.Created)
 		if blockfile.NoRoom(err) {
 			return // and looks again
