@@ -40,7 +40,7 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderVLANs)
+	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs)
 }
 
 // take handles a message of the daemon's.
@@ -75,6 +75,10 @@ func (p *process) take(m link.Message) {
 		p.setVLANs(m.Order.VLANs)
 	case m.Order != nil && m.Order.Kind == link.OrderBoot: // the failover is in the Raft log
 		p.roles.Side().Step(core.MayBoot{})
+	case m.Order != nil && m.Order.Kind == link.OrderMemory: // the switchover is in the event log
+		if e := p.roles.Engine(); e != nil {
+			e.RequestMemory(m.Order.Lease)
+		}
 	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
 		p.refreshTracking()
 	case m.Order != nil && m.Order.Kind == link.OrderThaw: // what it belongs to is in the event log

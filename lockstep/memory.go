@@ -27,7 +27,11 @@ type memorySync struct {
 	off      bool              // epochs carry only disk writes
 	copy     *fill.Fill        // the copy to a mirror; nil: none is in progress
 	lastCopy pact.Epoch        // the newest epoch with pages of that copy
+	lease    time.Duration     // when the daemon's request for the memory expires
 }
+
+// requested reports that the daemon wants the memory on the replica, for a switchover.
+func (m *memorySync) requested(now time.Duration) bool { return now < m.lease }
 
 // complete reports that epochs keep the replica's memory complete, or will after the synchronization in progress.
 func (m *memorySync) complete() bool { return !m.off && m.copy == nil }
@@ -35,6 +39,7 @@ func (m *memorySync) complete() bool { return !m.off && m.copy == nil }
 // mirrorReason says why the guest should be mirrored; "": it should not.
 func (m *memorySync) mirrorReason(now time.Duration) string {
 	switch {
+	case m.requested(now):
 	case m.e.core.Assignment().Spec.Mode == pact.Mirror:
 		return "its mode is mirror"
 	case now < m.e.twin.slow.mirrorUntil:
@@ -218,6 +223,9 @@ func (m *memorySync) facts(now time.Duration) (all []link.Fact) {
 	}
 	if m.e.core.Mirrored() && m.e.core.NeedsMemory() {
 		all = append(all, link.Fact{Kind: link.FactMemoryCopy, Host: s.party.Host})
+	}
+	if m.e.core.Mirrored() && m.requested(now) {
+		all = append(all, link.Fact{Kind: link.FactSwitchover, Host: s.party.Host})
 	}
 	return all
 }

@@ -94,8 +94,23 @@ func (e *Engine) CallAhead(ctx context.Context) (net.Conn, pact.Party, error) {
 	return e.twin.calls.Ahead(ctx, s.link)
 }
 
-// Switchover asks for the roles to be exchanged.
-func (e *Engine) Switchover() { e.feed(core.SwitchoverOrdered{}) }
+// RequestMemory has the guest's memory replicated for the time of a lease, whatever its mode. 0 withdraws the request.
+func (e *Engine) RequestMemory(lease time.Duration) {
+	e.mu.Lock()
+	defer e.unlock()
+	now := e.cfg.Now()
+	e.memory.lease = now + lease
+	e.memory.decide(now)
+}
+
+// Switchover asks for the roles to be exchanged. Without RequestMemory, as from a daemon of 0.4.0, the order waits for a mirrored guest's memory.
+func (e *Engine) Switchover() {
+	e.mu.Lock()
+	defer e.unlock()
+	if !e.core.Mirrored() || !e.memory.requested(e.cfg.Now()) { // otherwise the daemon repeats it after the copy
+		e.step(core.SwitchoverOrdered{})
+	}
+}
 
 // SetPeer says where the would-be replica listens; a zero Party: there is none.
 func (e *Engine) SetPeer(p link.Peer) {

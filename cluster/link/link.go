@@ -14,6 +14,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
@@ -116,8 +117,9 @@ type Order struct {
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
-	Screen *ScreenQuestion `json:"screen,omitempty"` // of a screen order
-	Ahead  *Peer           `json:"ahead,omitempty"`  // of OrderAhead
+	Screen *ScreenQuestion `json:"screen,omitempty"`   // of a screen order
+	Ahead  *Peer           `json:"ahead,omitempty"`    // of OrderAhead
+	Lease  time.Duration   `json:"lease_ns,omitempty"` // of OrderMemory; 0 withdraws it
 
 	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // of a dump
 

@@ -7,6 +7,8 @@ const (
 	ModeMirrored = "mirrored"
 	// OrderBoot answers FactAwaitsBoot.
 	OrderBoot = "boot"
+	// OrderMemory has the primary replicate the guest's memory for Order.Lease, to prepare a switchover. Version 0.4.0 does not support it.
+	OrderMemory = "memory"
 )
 
 // The kinds of Fact in mirror mode.

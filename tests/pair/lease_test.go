@@ -1,0 +1,20 @@
+package pair
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// A request for the memory ends with its lease, and a switchover that was ordered too early is not remembered.
+func TestMemoryLeaseExpires(t *testing.T) {
+	whileMirrored(t, func(w *world, a pact.Assignment) {
+		e := w.process(a.Primary).roles.Engine()
+		e.RequestMemory(2 * time.Second)
+		e.Switchover()
+		w.until("the memory is copied", func() bool { return w.assignment().FaultTolerant() })
+		w.until("the lease expires", func() bool { return w.assignment().Mirrored })
+		w.expect(a, a.Primary, 2, 0)
+	})
+}
