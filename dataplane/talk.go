@@ -79,6 +79,10 @@ func (p *process) take(m link.Message) {
 		if e := p.roles.Engine(); e != nil {
 			e.RequestMemory(m.Order.Lease)
 		}
+	case m.Order != nil && m.Order.Kind == link.OrderRestart:
+		if e := p.roles.Engine(); e != nil {
+			e.PrepareRestart(m.Order.Lease)
+		}
 	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
 		p.refreshTracking()
 	case m.Order != nil && m.Order.Kind == link.OrderThaw: // what it belongs to is in the event log

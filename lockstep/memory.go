@@ -28,6 +28,7 @@ type memorySync struct {
 	copy     *fill.Fill        // the copy to a mirror; nil: none is in progress
 	lastCopy pact.Epoch        // the newest epoch with pages of that copy
 	lease    time.Duration     // when the daemon's request for the memory expires
+	restart  time.Duration     // the same for its request to keep the guest mirrored
 }
 
 // requested reports that the daemon wants the memory on the replica, for a switchover.
@@ -39,6 +40,8 @@ func (m *memorySync) complete() bool { return !m.off && m.copy == nil }
 // mirrorReason says why the guest should be mirrored; "": it should not.
 func (m *memorySync) mirrorReason(now time.Duration) string {
 	switch {
+	case now < m.restart:
+		return "it is about to restart on its mirror"
 	case m.requested(now):
 	case m.e.core.Assignment().Spec.Mode == pact.Mirror:
 		return "its mode is mirror"
@@ -224,7 +227,9 @@ func (m *memorySync) facts(now time.Duration) (all []link.Fact) {
 	if m.e.core.Mirrored() && m.e.core.NeedsMemory() {
 		all = append(all, link.Fact{Kind: link.FactMemoryCopy, Host: s.party.Host})
 	}
-	if m.e.core.Mirrored() && m.requested(now) {
+	if now < m.restart {
+		all = append(all, link.Fact{Kind: link.FactRestart, Host: s.party.Host})
+	} else if m.e.core.Mirrored() && m.requested(now) {
 		all = append(all, link.Fact{Kind: link.FactSwitchover, Host: s.party.Host})
 	}
 	return all

@@ -103,6 +103,15 @@ func (e *Engine) RequestMemory(lease time.Duration) {
 	e.memory.decide(now)
 }
 
+// PrepareRestart keeps the guest mirrored for the time of a lease, and overrides RequestMemory. 0 withdraws the request.
+func (e *Engine) PrepareRestart(lease time.Duration) {
+	e.mu.Lock()
+	defer e.unlock()
+	now := e.cfg.Now()
+	e.memory.restart = now + lease
+	e.memory.decide(now)
+}
+
 // Switchover asks for the roles to be exchanged. Without RequestMemory, as from a daemon of 0.4.0, the order waits for a mirrored guest's memory.
 func (e *Engine) Switchover() {
 	e.mu.Lock()

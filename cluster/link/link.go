@@ -119,7 +119,7 @@ type Order struct {
 
 	Screen *ScreenQuestion `json:"screen,omitempty"`   // of a screen order
 	Ahead  *Peer           `json:"ahead,omitempty"`    // of OrderAhead
-	Lease  time.Duration   `json:"lease_ns,omitempty"` // of OrderMemory; 0 withdraws it
+	Lease  time.Duration   `json:"lease_ns,omitempty"` // of OrderMemory and OrderRestart; 0 withdraws it
 
 	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // of a dump
 

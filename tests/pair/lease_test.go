@@ -18,3 +18,16 @@ func TestMemoryLeaseExpires(t *testing.T) {
 		w.expect(a, a.Primary, 2, 0)
 	})
 }
+
+func TestRestartLeaseOverridesTheMode(t *testing.T) {
+	inBothModes(t, func(w *world, _ *process) {
+		a := w.assignment()
+		e := w.process(a.Primary).roles.Engine()
+		e.RequestMemory(time.Hour)
+		e.PrepareRestart(time.Hour)
+		w.until("the guest is mirrored", func() bool { return w.assignment().Mirrored })
+		e.PrepareRestart(0)
+		w.until("the memory is copied", func() bool { return w.assignment().FaultTolerant() })
+		w.expect(a, a.Primary, 2, 0)
+	})
+}

@@ -91,7 +91,7 @@ func word(f link.Fact, on string) told {
 		return also("the guest is waiting for the replica to catch up")
 	case link.FactStream, link.FactEvacuate:
 		return told{}
-	case link.FactMemoryCopy, link.FactSwitchover, link.FactFallback, link.FactNoMirror, link.FactAwaitsBoot, link.FactBooting:
+	case link.FactMemoryCopy, link.FactSwitchover, link.FactRestart, link.FactFallback, link.FactNoMirror, link.FactAwaitsBoot, link.FactBooting:
 		return told{} // see mirror.go
 	}
 	return also("%s", f.Text)
