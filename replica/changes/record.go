@@ -179,18 +179,14 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 	}
 	r.laying.RLock()
 	defer r.laying.RUnlock()
-	if n <= 0 || offset < 0 || offset >= r.cfg.Sizes[disk] {
+	w, ok := r.runOf(disk, offset, n)
+	if !ok {
 		return nil
 	}
-	end := min(offset+n, r.cfg.Sizes[disk])
-	bits := r.first[disk] * 64
-	w := run{from: bits + int(offset/r.cfg.RegionBytes), to: bits + int((end-1)/r.cfg.RegionBytes), end: bits + int((r.cfg.Sizes[disk]-1)/r.cfg.RegionBytes)}
 	if r.isHot(w) && r.cfg.Now().UnixNano()-r.stamped.Load() < int64(stampEvery) {
 		return nil
 	}
-	r.wishing.Lock()
-	r.wishes = append(r.wishes, w)
-	r.wishing.Unlock()
+	r.wish(w)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stamp()
@@ -203,6 +199,31 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 	r.wishes = nil
 	r.wishing.Unlock()
 	return r.mark(runs)
+}
+
+// Expect announces a write without waiting for I/O. The next Mark that needs an fsync records this range too.
+func (r *Record) Expect(disk int, offset, n int64) {
+	if r == nil || r.idle.Load() {
+		return
+	}
+	r.laying.RLock()
+	defer r.laying.RUnlock()
+	if w, ok := r.runOf(disk, offset, n); ok && !r.isHot(w) {
+		r.wish(w)
+	}
+}
+
+func (r *Record) wish(w run) {
+	r.wishing.Lock()
+	defer r.wishing.Unlock()
+	r.wishes = append(r.wishes, w)
+}
+
+// runOf returns the regions of a range, unless it is empty or outside the disk; r.laying is held.
+func (r *Record) runOf(disk int, offset, n int64) (run, bool) {
+	size, bits := r.cfg.Sizes[disk], r.first[disk]*64
+	bit := func(at int64) int { return bits + int(at/r.cfg.RegionBytes) }
+	return run{from: bit(offset), to: bit(min(offset+n, size) - 1), end: bit(size - 1)}, n > 0 && offset >= 0 && offset < size
 }
 
 // mark names runs of regions; r.mu is held.

@@ -45,7 +45,7 @@ func (s *Store) Readers() (all []*io.SectionReader) {
 // tellKeeper comes before writes are applied.
 func (w *worker) tellKeeper(writes []checkpoint.DiskWrite) {
 	for i := range writes {
-		if d := w.openDisk(int(writes[i].Disk)); d != nil {
+		if d := openDisk(w.disks, int(writes[i].Disk)); d != nil {
 			w.preserve(d.backup.Load(), &writes[i])
 		}
 	}
@@ -57,9 +57,9 @@ func (w *worker) tellKeeper(writes []checkpoint.DiskWrite) {
 }
 
 // openDisk returns the Disk behind one of the worker's files, or nil.
-func (w *worker) openDisk(number int) (d *Disk) {
-	if number < len(w.disks) {
-		watched, _ := w.disks[number].(Watched)
+func openDisk(disks []file, number int) (d *Disk) {
+	if number < len(disks) {
+		watched, _ := disks[number].(Watched)
 		d, _ = watched.file.(*Disk)
 	}
 	return d

@@ -82,6 +82,9 @@ func (w *worker) preserve(p *pointInTime, write *checkpoint.DiskWrite) {
 	}
 	last := time.Now()
 	p.beforeWrite(write.Offset, write.Len(), func() (err error) {
+		if write.Zeros > 0 {
+			w.suspendWindow()
+		}
 		if write.Zeros > 0 && (w.hungry.Load() || !w.interleave || len(w.later) > 0) { // pause can't help
 			if w.stalled += time.Since(last); w.stalled > discardStall {
 				return errDiscardStall

@@ -79,6 +79,7 @@ func (w *worker) awaitRoom(why error) error {
 		r.since = time.Now()
 	}
 	r.short = why
+	w.less.Broadcast()
 	w.mu.Unlock()
 	if w.hungry.Load() || time.Since(r.since) >= roomPatience {
 		w.refuseWhereShort()

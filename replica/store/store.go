@@ -224,6 +224,7 @@ func recoverJournal(f journal.File, size int64, disks []file, keep bool) (*journ
 		}
 		// Each write fitted when it was journalled. One that does not now was for a disk that the guest has lost since.
 		writes := slices.DeleteFunc(e.Writes, func(w checkpoint.DiskWrite) bool { return !fits(disks, &w) })
+		expect(disks, writes)
 		_, err := applyWrites(disks, writes, func() error { return nil })
 		return err
 	})
@@ -430,7 +431,7 @@ type Reservation struct {
 }
 
 // Reserve checks an epoch's writes and finds journal space for them, waiting for older epochs to reach
-// the disks where there is none. ErrNoRoom says that the disks have had no room for some time.
+// the disks if there is none or the backlog is too long. ErrNoRoom says that the disks have had no room for some time.
 func (s *Store) Reserve(writes []checkpoint.DiskWrite, syncing bool) (Reservation, error) {
 	if err := s.check(writes); err != nil {
 		return Reservation{}, err

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -36,5 +37,21 @@ func TestSequentialWritesLeaveThePageCache(t *testing.T) {
 	}
 	if all, err := os.ReadFile(f.Name()); err != nil || bytes.Count(all, []byte{1}) != size {
 		t.Errorf("data was lost: %v", err)
+	}
+}
+
+func TestQuickFlushesBecomeRare(t *testing.T) {
+	batch, flushes := 0, 0
+	for written := 0; written < 512<<20; written += batch {
+		batch, flushes = nextBatch(batch, time.Millisecond), flushes+1
+	}
+	if flushes > 70 {
+		t.Errorf("%d flushes for 512 MiB", flushes)
+	}
+	for range 4 {
+		batch = nextBatch(batch, 5*time.Millisecond)
+	}
+	if batch > writebackBytes {
+		t.Errorf("%d bytes between flushes that delay guests", batch)
 	}
 }
