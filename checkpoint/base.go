@@ -11,6 +11,7 @@ import (
 
 const (
 	kindDiskBase    frameKind = 20
+	kindPartialBase frameKind = 43
 	kindDiskChanges frameKind = 21
 )
 
@@ -28,6 +29,13 @@ func (b BaseID) IsZero() bool { return b == BaseID{} }
 type DiskBase struct {
 	Base  BaseID
 	Epoch pact.Epoch
+}
+
+// PartialBase is a DiskBase from the primary during a sync, which can resume from it. The replica's new record keeps the
+// regions that remain to be synchronized.
+type PartialBase struct {
+	DiskBase
+	Synced []int64 // for each disk, the offset below which the sync is complete as of Epoch
 }
 
 // DiskChanges says which regions of the primary's disks were written since a base: the replica sends digests of those
@@ -64,6 +72,7 @@ func (m *DiskChanges) Touches(disk int, from, to int64) bool {
 }
 
 func (*DiskBase) kind() frameKind    { return kindDiskBase }
+func (*PartialBase) kind() frameKind { return kindPartialBase }
 func (*DiskChanges) kind() frameKind { return kindDiskChanges }
 
 // appendBaseMessage is appendMessage for the messages about what two disk copies have in common.
@@ -72,6 +81,11 @@ func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 	switch m := m.(type) {
 	case *DiskBase:
 		b = le.AppendUint64(append(b, m.Base[:]...), uint64(m.Epoch))
+	case *PartialBase:
+		b = append(le.AppendUint64(append(b, m.Base[:]...), uint64(m.Epoch)), byte(len(m.Synced)))
+		for _, offset := range m.Synced {
+			b = le.AppendUint64(b, uint64(offset))
+		}
 	case *DiskChanges:
 		if len(m.Disks) > maxDisks {
 			return nil, fmt.Errorf("%w: %d disks, at most %d", ErrLimit, len(m.Disks), maxDisks)
@@ -98,6 +112,16 @@ func parseBaseMessage(k frameKind, p []byte) (Message, error) {
 	if k == kindDiskBase {
 		m := &DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}
 		return m, c.end("base of disks")
+	}
+	if k == kindPartialBase {
+		m := &PartialBase{DiskBase: DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}}
+		for range c.u8() {
+			m.Synced = append(m.Synced, int64(c.u64()))
+		}
+		if len(m.Synced) == 0 || slices.Min(m.Synced) < 0 {
+			return nil, fmt.Errorf("%w: a partial base with the offsets %v", ErrCorrupt, m.Synced)
+		}
+		return m, c.end("partial base")
 	}
 	m := &DiskChanges{Base: BaseID(c.digest()), Why: c.str(), RegionBytes: c.u32()}
 	disks := c.u8()

@@ -192,7 +192,7 @@ func (p *process) openRoles() {
 }
 
 func (p *process) openStore(ctx context.Context) (err error) {
-	c := store.Config{Guest: p.cfg.Guest, Journal: p.cfg.Journal, JournalBytes: p.cfg.JournalBytes, OnDamage: p.diskDamaged}
+	c := store.Config{Guest: p.cfg.Guest, Journal: p.cfg.Journal, JournalBytes: p.cfg.JournalBytes, OnDamage: p.diskDamaged, TrustDevices: p.cfg.TrustDevices}
 	for i, d := range p.cfg.Spec.AllDisks() {
 		_, own := p.cfg.Spec.DiskNumber(i)
 		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: !own})

@@ -2,6 +2,7 @@ package lockstep
 
 import (
 	crand "crypto/rand"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,6 +21,8 @@ const (
 	// baseRegions is how many regions have been written then: fewer are compared in no time, and to begin anew costs the
 	// guest a moment for each region that it goes on writing to.
 	baseRegions = 32
+	// partialAfter is when a sync first saves its progress. The interval then doubles, up to baseEvery.
+	partialAfter = 4 * time.Second
 )
 
 // Record remembers which regions of this host's disks were written since a base: a content that both copies have had
@@ -48,6 +51,10 @@ type bases struct {
 	asked  time.Duration     // when it was
 	taken  time.Duration     // when the last one was agreed on; 0: none in this time as the primary
 	answer chan checkpoint.BaseID
+
+	stale     bool          // a sync has begun since the last complete base
+	syncBegan time.Duration // when it did
+	synced    []int64       // of its last partial base
 }
 
 // renew is the goroutine that proposes new bases.
@@ -63,7 +70,9 @@ func (b *bases) renew() {
 		case <-t.C:
 			// The record may be waiting for its disk: it is not asked with the mutex held.
 			if s, present := b.due(); s != nil && (!present || record.Count() >= baseRegions) {
-				b.propose(s)
+				b.propose(s, nil)
+			} else if s, synced := b.partialDue(); s != nil {
+				b.propose(s, synced)
 			}
 		}
 	}
@@ -84,18 +93,41 @@ func (b *bases) due() (s *stream, present bool) {
 			return nil, false
 		}
 		return s, false
+	case b.stale:
+		return s, false
 	case b.taken != 0 && now-b.taken < baseEvery:
 		return nil, false
 	}
 	return s, b.taken != 0
 }
 
-func (b *bases) propose(s *stream) {
+// partialDue returns the stream whose sync should save its progress now, or nil.
+func (b *bases) partialDue() (s *stream, synced []int64) {
+	e := b.t.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s, peer := b.t.live(), b.t.calls.Peer()
+	if s == nil || s.fill == nil || !b.stale || e.over || !peer.Queries || peer.Party != s.party || !b.next.IsZero() && b.stream == s.id {
+		return nil, nil
+	}
+	last := max(b.syncBegan, b.taken)
+	if e.cfg.Now()-last < min(max(last-b.syncBegan, partialAfter), baseEvery) {
+		return nil, nil
+	}
+	if synced = s.fill.Synced(); slices.Equal(synced, b.synced) {
+		return nil, nil
+	}
+	b.synced = synced
+	return s, synced
+}
+
+// propose names a base, which is partial unless synced is nil.
+func (b *bases) propose(s *stream, synced []int64) {
 	e, record := b.t.e, b.t.cfg.Record
 	e.mu.Lock()
 	m := &checkpoint.DiskBase{Base: b.next, Epoch: b.epoch}
+	begins := m.Base.IsZero() || b.stale
 	e.mu.Unlock()
-	begins := m.Base.IsZero()
 	if begins {
 		_, _ = crand.Read(m.Base[:]) // never fails
 		if !record.Begin(m.Base) {
@@ -122,7 +154,14 @@ func (b *bases) propose(s *stream) {
 		e.kick()
 	}
 	b.next, b.epoch, b.stream, b.asked = m.Base, m.Epoch, s.id, e.cfg.Now()
+	if synced == nil && b.t.live() == s {
+		b.stale = false
+	}
 	e.unlock()
+	if synced != nil {
+		b.t.write(s, &checkpoint.PartialBase{DiskBase: *m, Synced: synced})
+		return
+	}
 	b.t.write(s, m)
 }
 
@@ -147,7 +186,10 @@ func (b *bases) takenUp(id checkpoint.BaseID) {
 // named takes what the replica says of its base: at the beginning of a synchronization, or because it has taken up a new one.
 func (b *bases) named(s *stream, id checkpoint.BaseID) {
 	if s.fill != nil && s.fill.Base(id) {
-		return
+		b.stale, b.syncBegan, b.synced = true, b.t.cfg.Now(), s.fill.Synced()
+		if id.IsZero() || id != b.next { // otherwise its confirmation was lost
+			return
+		}
 	}
 	select {
 	case b.answer <- id:

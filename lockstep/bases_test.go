@@ -3,6 +3,7 @@ package lockstep
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -254,4 +256,36 @@ func TestEachBaseHasAnEpochOfItsOwn(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A sync stalls at chunk 3. It saves its progress if the replica can, and a complete base follows it although the last one is recent.
+func TestBasesDuringAndAfterASync(t *testing.T) {
+	for _, supported := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			b, here := newRecorded(t)
+			defer b.close()
+			b.m.slowDisk = make(chan struct{})
+			b.begin()
+			b.e.SetPeer(link.Peer{Party: partyB, Queries: supported, Address: "b:1"})
+			time.Sleep(3 * partialAfter)
+			var partial []checkpoint.PartialBase
+			b.r.get(func() { partial = b.r.partial })
+			if (len(partial) == 1) != supported {
+				t.Errorf("supported %v, partial bases %v", supported, partial)
+			}
+			for _, p := range partial {
+				if !slices.Equal(p.Synced, []int64{3 * fakeRegion}) || b.status().EpochAcked < p.Epoch {
+					t.Errorf("%+v, epoch %d is acknowledged", p, b.status().EpochAcked)
+				}
+				// The confirmation is lost with the stream.
+				b.r.get(func() { b.r.record = &fakeRecord{base: p.Base, marked: map[int64]bool{3: true, 9: true}} })
+				b.r.cut()
+				b.until("the base is this host's too", func() bool { return !here.Since(p.Base).Base.IsZero() })
+			}
+			close(b.m.slowDisk)
+			b.untilMode("protected")
+			b.same()
+			b.until("a complete base", func() bool { b.r.mu.Lock(); defer b.r.mu.Unlock(); return len(b.r.named) > 0 })
+		})
+	}
 }

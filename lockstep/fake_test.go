@@ -522,6 +522,7 @@ type fakeReplica struct {
 	answer     chan *checkpoint.DiskChanges
 	digested   int                   // chunks, by the record
 	named      []checkpoint.DiskBase // by the primary
+	partial    []checkpoint.PartialBase
 	gone       bool
 	links      map[string]*fakeLink // by address; none: all is well
 	// called takes calls in place of the replica, if it is not nil.
@@ -673,6 +674,8 @@ func (r *fakeReplica) serve(conn net.Conn) {
 			r.mu.Lock()
 		case *checkpoint.DiskChanges:
 			r.answer <- m
+		case *checkpoint.PartialBase:
+			r.partial = append(r.partial, *m)
 		case *checkpoint.DiskBase:
 			r.named = append(r.named, *m)
 		case *checkpoint.Received:

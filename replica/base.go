@@ -26,6 +26,7 @@ func (x *session) digests() {
 		}
 	}
 	if err == nil {
+		x.scope.Store(x.s.cfg.Disks.Scope(there))
 		err = x.s.cfg.Disks.Digests(there, func(m *checkpoint.DiskDigests) error { return x.write(m) })
 	}
 	if err == nil {
@@ -52,6 +53,14 @@ func (x *session) changed(m *checkpoint.DiskChanges) error {
 // takeBase starts the record of changes anew once the disks are as of the base that the primary has named, and tells
 // the primary. Nothing waits for that.
 func (x *session) takeBase() {
+	if p, scope := x.partial, x.scope.Load(); p != nil && scope != nil && x.s.image.Epoch >= p.Epoch {
+		x.partial = nil
+		x.s.running.Go(func() {
+			if scope.TakeBase(p.Base, p.Synced) {
+				_ = x.write(&checkpoint.DiskBase{Base: p.Base}) // the next sync names it again
+			}
+		})
+	}
 	b := x.base
 	if b == nil || !x.whole || x.s.image.Epoch < b.Epoch {
 		return

@@ -70,3 +70,25 @@ func TestRejoinByRecord(t *testing.T) {
 		})
 	}
 }
+
+func TestPartialBaseWaitsForItsEpoch(t *testing.T) {
+	id, r := checkpoint.BaseID{7}, newRigIn(t, t.TempDir(), 0)
+	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	p := r.dial(checkpoint.Hello{Term: 1})
+	expect[*checkpoint.DiskBase](p)
+	expect[*checkpoint.DiskDigests](p)
+	if err := p.w.Write(&checkpoint.PartialBase{DiskBase: checkpoint.DiskBase{Base: id, Epoch: 3}, Synced: []int64{512}}); err != nil {
+		t.Fatal(err)
+	}
+	for e := pact.Epoch(1); e < 3; e++ {
+		p.send(e, 1, checkpoint.FlagSyncing, nil)
+		p.acked(e)
+	}
+	if _, err := r.store.Mark(); err != nil || !r.store.Base().IsZero() {
+		t.Errorf("the base was adopted too early, or %v", err)
+	}
+	p.send(3, 1, checkpoint.FlagSyncing, nil)
+	if b := expect[*checkpoint.DiskBase](p); b.Base != id || r.store.Record().Count() != 1 {
+		t.Errorf("%+v, with %d regions left", b, r.store.Record().Count())
+	}
+}

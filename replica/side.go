@@ -37,6 +37,7 @@ type Disks interface {
 	Receive(checkpoint.Message)
 	Base() checkpoint.BaseID
 	TakeBase(checkpoint.BaseID) bool
+	Scope(there *checkpoint.DiskChanges) *store.Scope
 }
 
 // Handler is the process around a Side. Propose, Heard and Note return at once; the other methods run

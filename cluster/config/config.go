@@ -145,6 +145,8 @@ type DataPlane struct {
 	DeltaCacheMiB int `toml:"delta_cache_mib,omitempty"`
 	// JournalBytes is the size of each guest's disk journal; 0: the default.
 	JournalBytes int64 `toml:"journal_bytes,omitempty"`
+	// TrustBlockDevices promises that only Pollux writes to guests' block devices. Their change records then survive a clean reboot.
+	TrustBlockDevices bool `toml:"trust_block_devices,omitempty"`
 }
 
 // Timeouts are all optional. None of them decides anything: each only makes somebody ask.

@@ -39,6 +39,8 @@ type ProcessConfig struct {
 	// BootFiles says which files Spec.Kernel and Spec.Initrd may be here. It is not in the file: a daemon of the version before, which may
 	// come back, refuses what it does not know. See BootFilesVariable.
 	BootFiles hostfile.Rules `json:"-"`
+	// TrustDevices is dataplane.trust_block_devices. Like BootFiles it is passed in the environment, as TrustDevicesVariable.
+	TrustDevices bool `json:"-"`
 	// Journal is the file that keeps committed disk writes until they are on the disks.
 	Journal string `json:"journal"`
 	// Taps are the names of existing tap interfaces, in the order of Spec.Nets. The process opens
@@ -76,6 +78,9 @@ type ProcessConfig struct {
 
 // BootFilesVariable is the variable in a process's environment that has ProcessConfig.BootFiles, as JSON. Without it all files are allowed.
 const BootFilesVariable = "POLLUX_BOOT_FILES"
+
+// TrustDevicesVariable is "true" or "false".
+const TrustDevicesVariable = "POLLUX_TRUST_BLOCK_DEVICES"
 
 // Confinement of a process.
 type Confinement struct {

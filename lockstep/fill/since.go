@@ -85,3 +85,24 @@ func (f *Fill) Summary() string {
 	}
 	return fmt.Sprintf("by record: %d of %d MiB compared, %d MiB sent", (total-f.since.passed)/mib, total/mib, f.since.copied/mib)
 }
+
+// Synced returns for each disk the offset below which everything was found equal, or is in an epoch.
+func (f *Fill) Synced() []int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	offsets := make([]int64, len(f.disks))
+	for i := range f.disks {
+		d := &f.disks[i]
+		switch {
+		case len(d.jobs) > 0:
+			offsets[i] = d.jobs[0].from
+		case len(d.todo) > 0:
+			offsets[i] = d.todo[0].from
+		case len(d.compare) > 0:
+			offsets[i] = int64(d.compare[0].chunk) * d.chunkBytes
+		default:
+			offsets[i] = min(int64(d.next)*d.chunkBytes, d.size)
+		}
+	}
+	return offsets
+}

@@ -198,7 +198,8 @@ func (r *Record) readStamp() error {
 		return damaged("and bears no time", err)
 	}
 	last := time.Unix(0, int64(binary.LittleEndian.Uint64(b[16:])))
-	if binary.LittleEndian.Uint32(b[4:]) == 0 {
+	closed := binary.LittleEndian.Uint32(b[4:]) != 0
+	if !closed {
 		stamp := last
 		last = last.Add(stampSlack)
 		for _, exit := range r.cfg.Exits {
@@ -207,7 +208,8 @@ func (r *Record) readStamp() error {
 			}
 		}
 	}
-	if r.cfg.Devices != ([16]byte{}) && (r.cfg.Uncounted || [16]byte(b[24:40]) != r.cfg.Devices) {
+	trusted := r.cfg.TrustDevices && closed && !r.cfg.Touched
+	if r.cfg.Devices != ([16]byte{}) && (r.cfg.Uncounted || [16]byte(b[24:40]) != r.cfg.Devices) && !trusted {
 		return errors.New("it can't be determined whether a block device of this host was changed since a guest used it")
 	}
 	if r.cfg.Written.After(last) {

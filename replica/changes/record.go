@@ -39,6 +39,8 @@ type Config struct {
 	Exits []time.Time
 	// Doubt says why the record can't be trusted, whatever it holds; empty: there is no doubt.
 	Doubt string
+	// TrustDevices says that nothing else writes to the block devices, so a closed record stays valid when their counts restart.
+	TrustDevices bool
 	// Now is the clock that Written goes by; nil: time.Now.
 	Now func() time.Time
 }
@@ -51,6 +53,8 @@ type Last struct {
 	Devices [16]byte
 	// Uncounted says that the kernel does not count for one of them.
 	Uncounted bool
+	// Touched says that one of the counts is above zero.
+	Touched bool
 }
 
 // Record is an open record. A nil one remembers nothing. Its methods are safe from any goroutine.
@@ -354,6 +358,29 @@ func (r *Record) Begin(id checkpoint.BaseID) bool {
 	r.next, r.fresh = id, newBitmap[uint64](len(r.marked))
 	r.heat()
 	return true
+}
+
+// Carry adds regions to the base that is being made: on each disk those from an offset on. nil stands for all regions.
+func (r *Record) Carry(regions *checkpoint.DiskChanges, offsets []int64) {
+	r.laying.RLock()
+	defer r.laying.RUnlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for disk, offset := range offsets[:min(len(offsets), len(r.first))] {
+		w, ok := r.runOf(disk, offset, r.cfg.Sizes[disk])
+		if !ok || r.fresh == nil {
+			continue
+		}
+		if regions == nil || disk >= len(regions.Disks) {
+			set(r.fresh, w)
+			continue
+		}
+		first := int64(r.first[disk] * 64)
+		end := int64(w.to+1) - first
+		for at := regions.Next(disk, int64(w.from)-first, end); at < end; at = regions.Next(disk, at+1, end) {
+			set(r.fresh, run{from: int(first + at), to: int(first + at)})
+		}
+	}
 }
 
 // Prepare writes an empty bitmap for the next base, which for large disks is most of the work of Commit. Mark does not

@@ -182,13 +182,16 @@ func TestDoubts(t *testing.T) {
 				b.t.Error(err)
 			}
 		}, "it can't be determined"},
-		"another disk":         {func(b *bed) { b.cfg.Identity[0]++ }, "has been replaced"},
-		"another release":      {func(b *bed) { b.cfg.RegionBytes = 1 << 20 }, "another release"},
-		"a new disk":           {func(b *bed) { b.cfg.Doubt = "it is new" }, "it is new"},
-		"a damaged header":     {func(b *bed) { b.f.data[30]++ }, "damaged"},
-		"a damaged time":       {func(b *bed) { b.f.data[stampAt+18]++ }, "damaged"},
-		"a damaged bitmap":     {func(b *bed) { b.f.data[b.areaAt(b.area)+20]++ }, "damaged in sector 0"},
-		"a file that is short": {func(b *bed) { b.f.data = b.f.data[:areasAt] }, "damaged in sector 0"},
+		"a trusted device after a reboot":            {func(b *bed) { b.rebootTrusted(Last{Devices: [16]byte{2}}) }, ""},
+		"a trusted device written to after a reboot": {func(b *bed) { b.rebootTrusted(Last{Devices: [16]byte{2}, Touched: true}) }, "it can't be determined"},
+		"a trusted device after a crash":             {func(b *bed) { b.cfg.TrustDevices, b.cfg.Devices = true, [16]byte{2} }, "it can't be determined"},
+		"another disk":                               {func(b *bed) { b.cfg.Identity[0]++ }, "has been replaced"},
+		"another release":                            {func(b *bed) { b.cfg.RegionBytes = 1 << 20 }, "another release"},
+		"a new disk":                                 {func(b *bed) { b.cfg.Doubt = "it is new" }, "it is new"},
+		"a damaged header":                           {func(b *bed) { b.f.data[30]++ }, "damaged"},
+		"a damaged time":                             {func(b *bed) { b.f.data[stampAt+18]++ }, "damaged"},
+		"a damaged bitmap":                           {func(b *bed) { b.f.data[b.areaAt(b.area)+20]++ }, "damaged in sector 0"},
+		"a file that is short":                       {func(b *bed) { b.f.data = b.f.data[:areasAt] }, "damaged in sector 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBed(t, 8*RegionBytes)
@@ -325,4 +328,11 @@ func TestLargeDisk(t *testing.T) {
 			t.Errorf("base %d has %d regions", i, b.Count())
 		}
 	}
+}
+
+func (b *bed) rebootTrusted(found Last) {
+	if err := b.Close(Last{Devices: [16]byte{1}, Touched: true}); err != nil {
+		b.t.Error(err)
+	}
+	b.cfg.TrustDevices, b.cfg.Last = true, found
 }

@@ -67,7 +67,7 @@ func (a *Ahead) Write(write checkpoint.DiskWrite) error {
 
 // TakeBase makes what was written durable, and begins the record of changes anew with the base of the primary's note.
 func (a *Ahead) TakeBase(id checkpoint.BaseID) error {
-	err := a.do(func() error { return a.s.takeBase(id) })
+	err := a.do(func() error { return a.s.Scope(nil).takeBase(id, nil) })
 	if base, why := a.s.record.Base(); err == nil && base != id {
 		return fmt.Errorf("this host can't keep a record of written disk regions: %s", why)
 	}

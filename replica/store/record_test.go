@@ -196,3 +196,35 @@ func TestForeignHands(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptedSyncResumes(t *testing.T) {
+	cfg := config(t.TempDir())
+	cfg.RegionBytes, cfg.Disks[0].Size = ChunkBytes, 8*ChunkBytes
+	for round, c := range []struct {
+		written  uint64 // on the primary, a bitmap
+		compared []uint64
+		reached  int64
+	}{
+		{0, []uint64{0, 1, 2, 3, 4, 5, 6, 7}, 5*ChunkBytes + 512},
+		{1<<0 | 1<<2, []uint64{0, 2, 5, 6, 7}, ChunkBytes},
+		{0, []uint64{2, 5, 6, 7}, 8 * ChunkBytes},
+		{0, nil, 0},
+	} {
+		s := open(t, cfg)
+		must(t, s.BeginResync(5))
+		there := &checkpoint.DiskChanges{Base: s.Base(), RegionBytes: ChunkBytes, Disks: [][]uint64{{c.written}}}
+		scope := s.Scope(there)
+		if got := chunksOf(t, s, there); !slices.Equal(got, c.compared) {
+			t.Errorf("round %d compares %v, want %v", round, got, c.compared)
+		}
+		commit(t, s, 1, true, 0, "copied")
+		if !scope.TakeBase(checkpoint.BaseID{1, byte(round)}, []int64{c.reached}) {
+			t.Fatal("no base")
+		}
+		must(t, s.BeginResync(6))
+		if scope.TakeBase(checkpoint.BaseID{2}, []int64{8 * ChunkBytes}) {
+			t.Error("the progress of an earlier sync was saved")
+		}
+		must(t, s.Close())
+	}
+}

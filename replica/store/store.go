@@ -46,6 +46,7 @@ type Config struct {
 	JournalBytes int64
 	HangLimit    time.Duration // how long one operation of the worker may take; 0: DefaultHangLimit
 	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
+	TrustDevices bool          // see changes.Config
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
 	// Intercept is Watch.Intercept.
@@ -82,12 +83,13 @@ type Store struct {
 	marks    []mark.Mark             // owned by the worker after Open
 	jfile    *os.File
 
-	record *changes.Record // nil: none
-	rfile  *os.File
-	own    atomic.Bool // a machine of this host writes to the disks
-	torn   atomic.Bool // the disks' blocks are of different moments
-	gate   gate
-	region int64 // Config.RegionBytes
+	record  *changes.Record // nil: none
+	rfile   *os.File
+	own     atomic.Bool   // a machine of this host writes to the disks
+	torn    atomic.Bool   // the disks' blocks are of different moments
+	resyncs atomic.Uint64 // how many have begun
+	gate    gate
+	region  int64 // Config.RegionBytes
 
 	taken atomic.Bool           // a replica or a primary has the disks, or has had them: no copy ahead may write
 	ahead atomic.Pointer[Ahead] // the newest one
@@ -333,6 +335,7 @@ func (s *Store) BeginResync(term pact.Term) error {
 
 // overwrite gives up what the disks hold; it runs on the worker.
 func (s *Store) overwrite(term pact.Term) error {
+	s.resyncs.Add(1)
 	// The marks come first: without the journal, which may hold a part of an epoch's writes, the disks are as of no epoch.
 	err := s.setMarks(func(m *mark.Mark) bool {
 		m.State, m.Since = mark.Inconsistent, term

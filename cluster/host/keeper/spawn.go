@@ -47,7 +47,7 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 		PKI:          h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),
 		Timeouts: link.ProcessTimeouts{Silence: t.Silence.D(), Heartbeat: t.StreamHeartbeat.D()},
 		Cluster:  h.cluster, HugePages: h.Config.DataPlane.HugePages, CachePages: h.Config.DataPlane.DeltaCacheMiB * link.PagesPerMiB,
-		JournalBytes: h.Config.DataPlane.JournalBytes,
+		JournalBytes: h.Config.DataPlane.JournalBytes, TrustDevices: h.Config.DataPlane.TrustBlockDevices,
 	}
 	for i, address := range h.Config.ReplicationAddresses {
 		if i > 0 {

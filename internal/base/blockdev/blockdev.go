@@ -267,6 +267,11 @@ func (c *Count) Text() string {
 	return text
 }
 
+// Touched reports whether the kernel has counted a write or discard since the device appeared.
+func (c *Count) Touched() bool {
+	return c != nil && strings.Trim(strings.TrimPrefix(c.Text(), c.since), " 0") != ""
+}
+
 // Close closes the count.
 func (c *Count) Close() error {
 	if c == nil {

@@ -56,7 +56,7 @@ func spawn(ctx context.Context, program []string, cfg link.ProcessConfig, dir st
 	start := func(namespaces uintptr) (*exec.Cmd, error) {
 		cmd := exec.Command(program[0], append(slices.Clone(program[1:]), "dataplane", "--config", base+configSuffix)...)
 		cmd.Stdout, cmd.Stderr = out, out
-		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules))
+		cmd.Env = append(os.Environ(), link.BootFilesVariable+"="+string(rules), fmt.Sprintf("%s=%t", link.TrustDevicesVariable, cfg.TrustDevices))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: namespaces}
 		if cfg.MemoryKey != nil {
 			key, err := filledPipe(cfg.MemoryKey)
