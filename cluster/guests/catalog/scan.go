@@ -215,7 +215,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 		if p.MissingKey != "" { // its ID and its owner are unknown
 			return false
 		}
-		incomplete := p.Damage != "" && p.Verified.IsZero() // it may be in the middle of being renamed or deleted
+		incomplete := p.Damage != "" && !p.Suspect() && p.Verified.IsZero() // it may be in the middle of being renamed or deleted
 		return adoptAll || p.Name != "" || !incomplete && (p.Kind == restorepoint.SiteCopy || exists && owner.Owns(p.UUID, p.Capture))
 	}
 	defer signal(c.wakeVerify)
