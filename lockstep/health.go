@@ -25,6 +25,7 @@ type pairHealth struct {
 	host       vitals.Host
 	replica    vitals.Report
 	reportedAt time.Duration
+	reporter   pact.Party    // outlasts its stream, unlike reportedAt
 	pulseAt    time.Duration // unlike Engine.lastPulse, only the pulse advances it
 
 	peer     pact.Party           // of the latest stream
@@ -52,7 +53,7 @@ func (h *pairHealth) connected(s *stream, now time.Duration) {
 }
 
 func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
-	h.replica, h.reportedAt = vitals.Report(m.Report), now
+	h.replica, h.reportedAt, h.reporter = vitals.Report(m.Report), now, h.peer
 	if m.Sequence == h.sequence && h.link.Waiting() {
 		h.link.Echoed(now, h.host)
 	}
@@ -117,7 +118,7 @@ func (t *twin) checkHealth(now time.Duration) {
 func (e *Engine) DiskHangs(why string) bool {
 	e.mu.Lock()
 	defer e.unlock()
-	if e.twin.health.reportedAt != 0 {
+	if h := &e.twin.health; e.twin.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
 		return false // see checkHealth
 	}
 	e.step(core.Faulty{Why: why})
