@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -120,14 +119,18 @@ func TestLossyLink(t *testing.T) {
 	if !session(t) {
 		return
 	}
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs nft")
+	}
 	l := newLoaded(t, patientSilence)
-	if err := l.Node("b").Impair(testbed.Replication, testbed.Inbound, testbed.Impairment{Loss: 20}); errors.Is(err, testbed.ErrNoImpairment) {
-		t.Skipf("needs a kernel with sch_netem: %v", err)
-	} else {
+	nft := func(commands string) {
+		_, err := l.Node("b").Exec(t.Context(), "", "nft", commands)
 		l.must(err)
 	}
+	nft("add table inet loss; add chain inet loss in { type filter hook input priority 0; };" +
+		"add rule inet loss in iifname " + string(testbed.Replication) + "0 numgen random mod 100 < 20 drop")
 	l.awaitAlarm("b", link.PartLink)
-	l.must(l.Node("b").Impair(testbed.Replication, testbed.Inbound, testbed.Impairment{}))
+	nft("delete table inet loss")
 	l.isProtectedOn("a")
 	l.await("the alarm's end", func() bool { return !l.hasAlarm("b", link.PartLink) })
 }
