@@ -100,16 +100,25 @@ func (s *Store) repair(d *Disk, block int64, data []byte, want cbt.Sum) verdict 
 		d.tracker.Forget(block)
 		return v
 	case useOther:
-		copy(data, other.Data)
-		err := d.restore(block, other.Data, want)
-		if err == nil || errors.Is(err, cbt.ErrChanged) {
-			if d.tracker.RemoveDamage(damage); err == nil && s.onDamage != nil {
+		defer copy(data, other.Data)
+		s.replaced.add(d.Name(), damage.Offset, data)
+		if d.restore(block, other.Data, want) == nil {
+			if d.tracker.RemoveDamage(damage); s.onDamage != nil {
 				s.onDamage(d.number, damage, true)
 			}
 			return v
 		}
 	}
-	if data != nil {
+	if data == nil {
+		return v
+	}
+	if sum, valid := d.tracker.Checksum(block); !valid || sum != want { // written meanwhile, but perhaps not where it is bad
+		damage.Kind, damage.Other = cbt.Lost, cbt.DifferingParts(data, d.content(damage))
+		if v == useOther && !known {
+			damage.Other |= ^cbt.DifferingParts(data, other.Data)
+		}
+	}
+	if !damage.Overwritten() {
 		s.report(d, damage)
 	}
 	return v

@@ -73,6 +73,9 @@ func (s *Store) maintain(resend func(disk int, offset, n int64)) {
 // recheck retries a repair, reminds the other host of the damage, and reports whether that is over.
 func (s *Store) recheck(d *Disk, damage cbt.Damage, resend func(disk int, offset, n int64)) (over bool) {
 	own := d.content(damage)
+	if damage.Kind == cbt.Lost {
+		damage.Own = xxh3.Hash(own) // parts may have been overwritten
+	}
 	if damage.Kind == cbt.Corrupt {
 		over = own != nil && len(s.verify(d, damage.Offset, damage.Bytes)) == 0 || !d.Damaged(damage.Offset, damage.Bytes, cbt.Corrupt)
 	} else {

@@ -101,6 +101,7 @@ type Store struct {
 	peer      atomic.Pointer[peer]
 	answering atomic.Int32 // queries of the peer
 	rechecks  rechecks
+	replaced  replacedBlocks
 	onDamage  func(disk int, damage cbt.Damage, repaired bool)
 
 	w     *worker
@@ -149,6 +150,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 			return nil, err
 		}
 		s.openTracking()
+		s.replaced.open(filepath.Dir(cfg.Journal))
 		if j, err = s.openJournal(cfg, files); err != nil {
 			return nil, err
 		}
@@ -523,6 +525,7 @@ func (s *Store) closeFiles() error {
 	if s.jfile != nil {
 		err = s.jfile.Close()
 	}
+	_ = s.replaced.file.Close()
 	if s.rfile != nil {
 		err = errors.Join(err, s.rfile.Close())
 	}

@@ -46,12 +46,13 @@ func sharedDamage(theirs cbt.Damage, own uint64, primary bool) (ours cbt.Damage,
 		ours.Kind, ours.Other = cbt.Conflict, theirs.Own
 		return ours, own == theirs.Other
 	case cbt.Corrupt, cbt.Lost:
+		ours.Other = theirs.Other
 		return ours, !primary && own == theirs.Own
 	}
 	return ours, !primary && theirs.Kind == cbt.Unreadable
 }
 
-// resolved reports whether damage is over. That of kind Corrupt ends by its checksum instead.
+// resolved reports whether damage is over. That of kind Corrupt ends by its checksum instead, and any by being overwritten.
 func resolved(d cbt.Damage, own []byte, other *checkpoint.BlockReply, primary bool) bool {
 	if own == nil {
 		return false
@@ -61,7 +62,7 @@ func resolved(d cbt.Damage, own []byte, other *checkpoint.BlockReply, primary bo
 	case cbt.Conflict:
 		return equal || rewritten && other == nil
 	case cbt.Lost:
-		return rewritten || !primary && equal && !other.Damaged
+		return !primary && equal && !other.Damaged
 	}
 	return d.Kind == cbt.Unreadable && (equal || other == nil || !primary)
 }

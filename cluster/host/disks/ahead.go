@@ -117,7 +117,7 @@ func DiscardAhead(dir string) error {
 	})
 	if err == nil && !others {
 		err = removeAll(dir, func(name string) bool {
-			return slices.Contains([]string{Journal(""), changesFile, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
+			return slices.Contains([]string{Journal(""), changesFile, cbt.ReplacedFile, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
 		})
 	}
 	if err == nil {

@@ -1,6 +1,7 @@
 package cbt
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ const (
 	Corrupt    Kind = iota + 1 // the block contradicts its checksum
 	Conflict                   // the copies differ, and no checksum contradicts either
 	Unreadable                 // a resync had to leave the range out
-	Lost                       // this copy was made from one that was Corrupt or Unreadable
+	Lost                       // this copy was made from a Corrupt or Unreadable one, or was Corrupt and has no checksum any more
 )
 
 func (k Kind) String() string {
@@ -26,6 +27,7 @@ type Damage struct {
 	Offset, Bytes int64
 	Kind          Kind
 	// Own is the XXH3-64 that the range had when it was found. Other is the other copy's in a Conflict.
+	// For Lost, Other has a bit for each of the range's parts that is good again.
 	Own, Other uint64
 }
 
@@ -34,11 +36,55 @@ func (d Damage) Overlaps(offset, n int64) bool {
 	return d.Offset < offset+n && offset < d.Offset+d.Bytes
 }
 
+// A Lost range is tracked in parts, because guests write less than a block at a time.
+const (
+	partBytes = BlockBytes / 64
+	allParts  = ^uint64(0)
+)
+
+// Overwritten reports whether no part of a Lost range is left.
+func (d Damage) Overwritten() bool {
+	return d.Kind == Lost && d.Other|allParts<<((d.Bytes+partBytes-1)/partBytes) == allParts
+}
+
+// DifferingParts compares two versions of a range. A missing version differs nowhere.
+func DifferingParts(a, b []byte) (parts uint64) {
+	for at, n := 0, min(len(a), len(b)); at < n; at += partBytes {
+		if end := min(at+partBytes, n); !bytes.Equal(a[at:end], b[at:end]) {
+			parts |= 1 << (at / partBytes)
+		}
+	}
+	return parts
+}
+
+// overwriteDamage notes a write. It needs t.mu.
+func (t *Tracker) overwriteDamage(offset, n int64) {
+	for i, d := range t.damage {
+		if d.Kind == Lost && d.Overlaps(offset, n) {
+			first, end := max(offset-d.Offset, 0)/partBytes, (offset+n-d.Offset+partBytes-1)/partBytes
+			t.damage[i].Other |= (allParts << first) &^ (allParts << end)
+		}
+	}
+	t.damage = slices.DeleteFunc(t.damage, func(d Damage) bool { return d.Overwritten() || offset <= d.Offset && d.Offset+d.Bytes <= offset+n })
+}
+
+// loseChecksums keeps Corrupt blocks in [first, end) listed, although their next checksum will match. It needs t.mu.
+func (t *Tracker) loseChecksums(first, end int64) {
+	for i, d := range t.damage {
+		if block := d.Offset / BlockBytes; d.Kind == Corrupt && first <= block && block < end {
+			t.damage[i].Kind = Lost
+		}
+	}
+}
+
 func (d Damage) sameEntry(o Damage) bool { return o.Offset == d.Offset && o.Kind == d.Kind }
 
 func (d Damage) String() string {
 	return fmt.Sprintf("%d bytes at offset %d: %v", d.Bytes, d.Offset, d.Kind)
 }
+
+// ReplacedFile, in a guest's directory, has the blocks that repairs have overwritten.
+const ReplacedFile = "replaced.tar"
 
 // MaxDamage is how many ranges of a disk are listed.
 const MaxDamage = 64
@@ -89,6 +135,9 @@ func (t *Tracker) Damage() []Damage {
 // AddDamage lists a range until it is overwritten or removed. It returns false if it was listed, or the list is full.
 func (t *Tracker) AddDamage(d Damage) (added bool) {
 	t.editDamage(func() {
+		if d.Kind == Corrupt && t.stale.Has(d.Offset/BlockBytes) {
+			d.Kind = Lost
+		}
 		if i := slices.IndexFunc(t.damage, d.sameEntry); i >= 0 {
 			t.damage[i] = d
 		} else if added = len(t.damage) < MaxDamage; added {

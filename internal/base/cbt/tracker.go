@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"os"
 	"slices"
 	"sync"
@@ -80,6 +81,11 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 	}
 	t.header = h
 	t.damage = slices.DeleteFunc(scrub.Damage[:], func(d Damage) bool { return d.Bytes <= 0 || d.Bytes > BlockBytes })
+	for _, d := range t.damage {
+		if block := d.Offset / BlockBytes; t.stale.Has(block) {
+			t.loseChecksums(block, block+1)
+		}
+	}
 	t.active.Store(true)
 	return true
 }
@@ -105,6 +111,7 @@ func (t *Tracker) Enable() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cached = map[int64]bool{}
+	t.loseChecksums(0, math.MaxInt64)
 	t.active.Store(true)
 	return nil
 }
@@ -145,7 +152,7 @@ func (t *Tracker) EndWrite(offset, n int64, zeroed bool) {
 	defer t.mu.Unlock()
 	i := slices.Index(t.writing, [2]int64{first, end})
 	t.writing = slices.Delete(t.writing, i, i+1)
-	t.damage = slices.DeleteFunc(t.damage, func(d Damage) bool { return offset <= d.Offset && d.Offset+d.Bytes <= offset+n })
+	t.overwriteDamage(offset, n)
 	for _, p := range t.passes {
 		if zeroed {
 			p.zeroed.Add(first, min(end, p.blocks))
@@ -156,6 +163,7 @@ func (t *Tracker) EndWrite(offset, n int64, zeroed bool) {
 }
 
 func (t *Tracker) markStale(first, end int64) {
+	t.loseChecksums(first, end)
 	for segment := first / SegmentBlocks; segment*SegmentBlocks < end; segment++ {
 		if t.cached[segment] {
 			t.stale.Add(max(first, segment*SegmentBlocks), min(end, (segment+1)*SegmentBlocks))
