@@ -39,7 +39,7 @@ for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}" "$mirror"; do
 	fi
 	echo "model: holds in all $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' said) states with $within"
 done
-for mistake in $(seq 17); do
+for mistake in $(seq 19); do
 	[ $mistake -lt 8 ] || bounds=$lockstep
 	[ $mistake -lt 12 ] || bounds=$mirror
 	run "$bounds" $mistake >said

@@ -14,7 +14,7 @@
  * does. Where the two differ it simply gets no further.
  *
  * With MIRROR the primary may stop and resume sending memory at any time that the protocol allows. Odd epochs write to the disk, even ones
- * only answer reads. A restart may lose the latter.
+ * only answer reads. A restart may lose the latter. This includes staged protection: a fill of the disks alone, ProtectDisks, rounds, ProtectMemory.
  *
  * What is checked, as assertions:
  *   output commit   an output that has left is in the image from which the guest goes on     (in COMMITTED)
@@ -65,6 +65,8 @@
 #define FREE_READS     15 /* output of an epoch without disk writes does not wait */
 #define SWITCH_MIRROR  16 /* a mirrored guest is switched over without a memory copy */
 #define RESTART_NO_RUN 17 /* a restart ignores the disk writes of a run that was heard */
+#define STALE_ROUND    18 /* a round of the memory copy counts as complete, although the guest has written to pages since they were read */
+#define SKIP_STAGE     19 /* Protect promises the memory after a fill of the disks alone */
 
 #define NONE 2
 #define NEVER 255
@@ -113,12 +115,13 @@ bit  proposed[2];            /* primary: has asked for Protect or a mode change 
 bit  deciding[2];            /* primary: the stream is lost, the question stands */
 byte ran[2];                 /* replica: how far its run is, as it has told the primary; 0: it has told nothing */
 byte memoryFrom[2];          /* primary: the first epoch with complete memory; NEVER: it sends only disks */
+bit  stale[2];               /* primary: pages have been written that no epoch has carried */
 bit  noMemory[2];            /* replica: its image has only the disks */
 
 #define MIRRORED(h)       log[applied[h]].mirrored
 #define FAULT_TOLERANT(h) (log[applied[h]].mode == PROTECTED && !MIRRORED(h))
 #define STEADY(h)         (role[h] == PRIMARY && up && from == h && !deciding[h] && !stands[h])
-#define SEND(h)           data!epoch[h], (epoch[h] < memoryFrom[h])
+#define SEND(h)           data!epoch[h], (epoch[h] < memoryFrom[h] || stale[h])
 
 /* From where a replica goes on. */
 #define GOES_ON(h) ((ran[h] > 0 && MISTAKE != FROM_IMAGE && !(MISTAKE == RESTART_NO_RUN && MIRRORED(h))) -> ran[h] : epoch[h])
@@ -156,7 +159,7 @@ inline lose() {
 
 inline reset(h) {
 	role[h] = IDLE; epoch[h] = 0; acked[h] = 0; gate[h] = 0; stands[h] = 0;
-	filled[h] = 0; asked[h] = 0; proposed[h] = 0; deciding[h] = 0; ran[h] = 0; memoryFrom[h] = 0; noMemory[h] = 0
+	filled[h] = 0; asked[h] = 0; proposed[h] = 0; deciding[h] = 0; ran[h] = 0; memoryFrom[h] = 0; noMemory[h] = 0; stale[h] = 0
 }
 
 /* Raft commits a proposal: the state machine's rules (cluster/pact). */
@@ -281,6 +284,7 @@ proctype Host(bit h) {
 	/* The guest runs an epoch; its end is captured and sent. Solo, its output leaves at once. */
 	:: atomic { role[h] == PRIMARY && !stands[h] && epoch[h] < EPOCHS && (!up || from != h || nfull(data)) ->
 		epoch[h]++;
+		stale[h] = epoch[h] < memoryFrom[h] || stale[h] && MISTAKE == STALE_ROUND; /* only a capture in a pause leaves no dirty page */
 		if :: up && from == h -> SEND(h) :: else fi;
 		if
 		:: !gate[h] -> LEAVES(h, epoch[h])
@@ -303,7 +307,7 @@ proctype Host(bit h) {
 	/* A twin is filled: the stream begins with the whole image. Nothing was promised to anybody. */
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && !up && !proposed[h] && !deciding[h] && role[1 - h] == IDLE ->
 		up = 1; from = h; toInc = inc[1 - h]; role[1 - h] = REPLICA; filled[1 - h] = 0; epoch[1 - h] = 0;
-		acked[h] = 0;
+		acked[h] = 0; stale[h] = 0;
 		if :: memoryFrom[h] = 0 :: MIRROR -> memoryFrom[h] = NEVER fi;
 		SEND(h) }
 
@@ -312,7 +316,7 @@ proctype Host(bit h) {
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && up && from == h && (gate[h] || MISTAKE == ASK_BEFORE_HOLD) && !proposed[h] && !deciding[h] &&
 		filled[1 - h] && acked[h] == epoch[h] && empty(data) && MAY_PROPOSE(Protect, h) ->
 		proposed[h] = 1;
-		if :: acked[h] >= memoryFrom[h] -> PROPOSE(Protect, h, epoch[h], toInc) :: else -> PROPOSE(ProtectDisks, h, epoch[h], toInc) fi }
+		if :: acked[h] >= memoryFrom[h] || MISTAKE == SKIP_STAGE -> PROPOSE(Protect, h, epoch[h], toInc) :: else -> PROPOSE(ProtectDisks, h, epoch[h], toInc) fi }
 
 #if MIRROR
 	/* To a mirror: ask first, and drop the memory when no applied or open entry promises it. */
@@ -321,7 +325,7 @@ proctype Host(bit h) {
 		if :: MISTAKE == DROP_EARLY -> memoryFrom[h] = NEVER :: else fi }
 	:: atomic { STEADY(h) && !FAULT_TOLERANT(h) && memoryFrom[h] != NEVER && (!proposed[h] || MISTAKE == DROP_PROMISED && MIRRORED(h)) -> memoryFrom[h] = NEVER }
 
-	/* And back: the next epoch completes a memory copy, and its acknowledgement allows the question. */
+	/* And back: after any number of rounds, the next epoch completes a memory copy, and its acknowledgement allows the question. */
 	:: atomic { STEADY(h) && MIRRORED(h) && memoryFrom[h] == NEVER && epoch[h] < EPOCHS -> memoryFrom[h] = epoch[h] + 1 }
 	:: atomic { STEADY(h) && MIRRORED(h) && !proposed[h] && (MISTAKE == PROMISE_EARLY -> epoch[h] : acked[h]) >= memoryFrom[h] && MAY_PROPOSE(ProtectMemory, h) ->
 		proposed[h] = 1; PROPOSE(ProtectMemory, h, 0, 0) }

@@ -39,7 +39,7 @@ func Incidents() []string { return slices.Sorted(maps.Keys(incidents)) }
 
 // Live has the models live through an incident, and nothing else go wrong. begins is called before it; it ends when the guest is protected again.
 func Live(incident string, seed uint64, begins func()) error {
-	w := NewWorld(Plan{Seed: seed, Guests: 1, Calm: calmAll}, nil, false)
+	w := NewWorld(Plan{Seed: seed, Guests: 1, Calm: calmAll &^ calmStages}, nil, false)
 	w.hostile = false
 	w.settle()
 	begins()

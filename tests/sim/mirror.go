@@ -48,6 +48,9 @@ func (t *trouble) strand(p *process) {
 // mirrors reports whether guests may be mirrored in this schedule.
 func (w *World) mirrors() bool { return w.plan.Calm&calmMirror == 0 }
 
+// staged reports whether a new replica becomes a mirror first.
+func (w *World) staged() bool { return w.plan.Calm&calmStages == 0 }
+
 // memoryMode is what an epoch carries of the guest's memory.
 type memoryMode uint8
 
@@ -97,26 +100,24 @@ func (e *engine) followMode() {
 	}
 }
 
-// streamGone gives up a memory copy. The next stream starts it again.
-func (e *engine) streamGone() {
-	e.epochs.StreamGone()
-	if e.mirror.memory == memoryCopy {
-		e.mirror.memory = disksOnly
-	}
-}
-
-// takeMemory is takePages in any mode. A copy marks some more pages as dirty for each epoch.
+// takeMemory is takePages in any mode. A copy goes in rounds: an epoch carries only some of the pages that the replica lacks.
 func (e *engine) takeMemory(whole bool) (pageSet, [pages]*event) {
 	m := &e.mirror
 	if m.memory == disksOnly {
 		return 0, [pages]*event{}
 	}
 	taken, holds := e.takePages(whole)
+	if m.memory == fullMemory && e.w.staged() && !e.core.Gated() && !e.core.FetchesPages() && e.w.one(3) { // too much was written without a stream
+		m.memory, m.uncopied = memoryCopy, 0
+	}
 	if m.memory == memoryCopy {
+		m.uncopied |= taken
+		if taken = m.uncopied; !e.w.one(4) {
+			taken &= pageSet(e.w.rng.Uint32())
+		}
 		if m.uncopied &^= taken; m.uncopied == 0 {
 			m.memory = fullMemory
 		}
-		e.p.machine.dirty = m.uncopied & pageSet(e.w.rng.Uint32())
 	}
 	return taken, holds
 }

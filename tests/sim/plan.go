@@ -50,10 +50,11 @@ const (
 	calmRates                     // hosts whose clocks run at different rates
 	calmLockstep                  // replicas that run the guest too
 	calmMirror                    // mirror mode
-	calmAll      = calmBusy | calmLost | calmDouble | calmRates | calmLockstep | calmMirror
+	calmStages                    // staged protection
+	calmAll      = calmBusy | calmLost | calmDouble | calmRates | calmLockstep | calmMirror | calmStages
 )
 
-var calmNames = []string{"busy", "lost", "double", "rates", "lockstep", "mirror"}
+var calmNames = []string{"busy", "lost", "double", "rates", "lockstep", "mirror", "stages"}
 
 func (c Calm) String() string {
 	var s []string
@@ -104,6 +105,9 @@ func NewPlan(seed uint64) Plan {
 	}
 	if seed%5 >= 2 {
 		p.Calm |= calmMirror
+	}
+	if seed%7 >= 4 {
+		p.Calm |= calmStages
 	}
 	// Each schedule has its own selection: two kinds of fault that meet often find more than all that meet
 	// now and then.

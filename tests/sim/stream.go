@@ -91,7 +91,7 @@ func (s *stream) move() {
 	e.p.timer(silence, func() { s.moveFailed("no other link works in time") })
 	e.p.after(e.w.small(), func() {
 		e.stream, e.calling = nil, false
-		e.streamGone()
+		e.epochs.StreamGone()
 		e.kick()
 		e.connect()
 	})
@@ -126,7 +126,7 @@ func (s *stream) finish(why string) {
 	e.unlock()
 	e.p.after(e.w.small(), func() { // the sender has to come back first
 		e.stream = nil
-		e.streamGone()
+		e.epochs.StreamGone()
 		if s.fill != nil || e.image.party != s.party {
 			e.forgetImage()
 		}
@@ -160,7 +160,9 @@ func (s *stream) lose() {
 }
 
 func (e *engine) forgetImage() {
-	e.image = held{}
+	if e.image = (held{}); e.mirror.memory == memoryCopy {
+		e.mirror.memory = disksOnly
+	}
 	e.inflight = nil
 	e.mirroring = false
 }
@@ -291,7 +293,7 @@ func (s *stream) startFill() string {
 	e.forgetImage()
 	e.mirroring = true
 	e.p.machine.dirty, e.p.machine.unwatched = 0, allPages
-	if e.core.NeedsMemory() {
+	if e.mirror.memory = disksOnly; e.core.NeedsMemory() && !e.w.staged() {
 		e.mirror.memory = fullMemory
 	}
 	e.epochs.Fill()
