@@ -6,22 +6,27 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/epochs"
 )
 
-// sealDisks ends an epoch that carries only disk writes. e.mu is held.
+// sealDisks ends an epoch that carries only disk writes, and pages that a memory copy has read. e.mu is held.
 //
 // It needs no pause. A write is reported before the guest sees it complete, so it is in no later epoch than any output that follows from it.
 // The epoch is sent even if it is empty: only its acknowledgement proves that the replica had not taken over when the guest replied.
 func (e *Engine) sealDisks(s *stream) {
 	number, now, final := e.core.Captured()+1, e.cfg.Now(), e.epochs.Ordered() == epochs.Finish
+	spoke := e.out.Waiting()
 	e.out.Seal(number) // the frames stay here: a restarted guest has none of their connections
 	e.stats.waits.seal(number)
 	complete, large := e.epochs.Captured(e.epochFacts(), &epochs.Capture{
 		Number: number, At: now, Written: e.mirror.bytes, Sent: s.fill == nil || s.fill.Captured(nil, nil),
 	})
-	ep := &epoch{unhurried: large, captured: now}
+	ep := &epoch{unhurried: large, captured: now, bytes: e.mirror.bytes}
 	ep.Epoch = checkpoint.Epoch{Number: number, Term: e.core.Term(), Flags: checkpoint.FlagDisksOnly, Writes: e.mirror.take()}
 	if e.cfg.SlotState != nil {
 		ep.State = e.cfg.SlotState()
 	}
-	s.sums = nil
+	if c := e.memory.copy; c != nil {
+		ep.Flags = checkpoint.FlagMemoryCopy
+		c.load(ep, spoke)
+	}
+	s.sums, e.memory.discard = nil, false
 	e.queueEpoch(ep, s, core.Captured{Epoch: number, Complete: complete, Final: final, NoMemory: true})
 }

@@ -15,6 +15,7 @@ import (
 type epoch struct {
 	checkpoint.Epoch
 	capture   *vmm.Capture           // nil: it carries only disk writes
+	bytes     int                    // of pages and disk writes, before encoding
 	source    *fill.Fill             // of copied
 	copied    fill.Batch             // what a synchronization has copied beside the guest, in Background
 	sums      *checkpoint.PageSums   // follow the epoch, for the replica to compare; may be nil
@@ -29,7 +30,7 @@ type epoch struct {
 
 // brings reports whether the epoch may change a page on the replica.
 func (ep *epoch) brings(page uint32) bool {
-	return mend.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)
+	return len(ep.Background) > 0 || mend.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)
 }
 
 // flight is the captured epochs that the replica has not acknowledged, and the memory that epochs are captured into. That is used
@@ -95,6 +96,9 @@ func (f *flight) land(upTo pact.Epoch) {
 	n := 0
 	for ; n < len(f.epochs) && f.epochs[n].Number <= upTo; n++ {
 		f.giveBack(f.epochs[n].capture)
+		if ep := f.epochs[n]; ep.source != nil {
+			ep.source.GiveBack(ep.copied)
+		}
 		checkpoint.Recycle(f.epochs[n].Writes)
 		if p := f.epochs[n].Patches; p != nil {
 			f.spare = append(f.spare, p)

@@ -9,26 +9,23 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/vmm"
 )
-
-// copyPages is how many copied pages travel in one epoch to a mirror. Output waits behind them: 8 ms at 1 Gbit/s.
-const copyPages = 256
 
 // memorySync stops and restarts the replication of the guest's memory, as the core decides. The Engine's mutex guards its fields.
 type memorySync struct {
-	e        *Engine
-	wish     core.MirrorWanted // what the core was told last
-	capable  pact.Party        // the last peer that supported mirror mode. The daemon may name no peer for a while
-	off      bool              // epochs carry only disk writes
-	copy     *fill.Fill        // the copy to a mirror; nil: none is in progress
-	lastCopy pact.Epoch        // the newest epoch with pages of that copy
-	lease    time.Duration     // when the daemon's request for the memory expires
-	restart  time.Duration     // the same for its request to keep the guest mirrored
+	e       *Engine
+	wish    core.MirrorWanted // what the core was told last
+	capable pact.Party        // the last peer that supported mirror mode. The daemon may name no peer for a while
+	off     bool              // epochs carry only disk writes
+	copy    *memoryCopy       // nil: none is in progress
+	discard bool              // the replica has lost pages of a copy, and forgets them with the next epoch without memory
+	lease   time.Duration     // when the daemon's request for the memory expires
+	restart time.Duration     // the same for its request to keep the guest mirrored
 }
 
 // requested reports that the daemon wants the memory on the replica, for a switchover.
@@ -96,7 +93,11 @@ func (m *memorySync) follow() {
 	case !m.copyDue():
 		return
 	}
-	if s != nil {
+	m.wake()
+}
+
+func (m *memorySync) wake() {
+	if s := m.e.twin.stream; s != nil {
 		select {
 		case s.memoryWork <- struct{}{}:
 		default:
@@ -107,33 +108,50 @@ func (m *memorySync) follow() {
 // copyDue is false during a page repair: the copy would stop at that page or send wrong content, and the repair does not mark it dirty.
 func (m *memorySync) copyDue() bool {
 	e := m.e
-	return m.off && e.core.Mirrored() && e.core.NeedsMemory() && !e.over && !e.core.FetchesPages() && !e.repairs.pages.Busy()
+	return m.off && !m.discard && e.core.Mirrored() && e.core.NeedsMemory() && !e.over && !m.repairing()
+}
+
+func (m *memorySync) repairing() bool { return m.e.core.FetchesPages() || m.e.repairs.pages.Busy() }
+
+// staged reports whether the replica becomes a mirror before it gets the memory. Until level 4: it may not.
+func (m *memorySync) staged() bool {
+	peer := m.e.twin.calls.Peer()
+	return peer.Staged && peer.Party == m.replica()
+}
+
+// pauseless reports that the running epoch ends without a capture.
+func (m *memorySync) pauseless() bool {
+	return m.off || m.copy != nil && !(m.copy.harvestDue && m.copy.active())
 }
 
 // stop ends the replication of memory, and a copy in progress.
 func (m *memorySync) stop() {
 	if m.copy != nil {
-		m.copy.End()
+		m.copy.fill.End()
 	}
 	m.off, m.copy = true, nil
 }
 
-// sealed returns the flags of an epoch that was captured with pages, and ends the copy once it is complete.
-func (m *memorySync) sealed(ep *epoch) checkpoint.Flags {
-	if m.copy != nil {
-		if len(ep.Background) > 0 {
-			m.lastCopy = ep.Number
+// captured ends the copy with the capture that completes it. It begins one if the guest has written more than an epoch holds while there was no stream.
+func (m *memorySync) captured(s *stream, capture *vmm.Capture) {
+	switch c := m.copy; {
+	case c != nil && c.harvested(capture):
+		if c.fill.End(); c.rounds.Throttle > 0 {
+			m.e.epochs.ExpectBurst(m.e.cfg.Now())
 		}
-		// A resumed stream resends epochs without their copied pages, so only acknowledged ones count.
-		if m.copy.Captured(ep.Pages, ep.Zero) && !ep.capture.Left && m.e.core.Acked() >= m.lastCopy {
-			m.copy.End()
-			m.copy = nil
-		}
+		m.copy = nil
+	case m.complete() && capture.Left && s.fill == nil && m.staged() && !m.repairing() && !m.e.epochs.Resending():
+		m.copy = newMemoryCopy(m.e, true)
+		m.wake()
 	}
-	if m.complete() {
-		return 0
+}
+
+// pagesLost starts a copy again whose pages are damaged on the replica.
+func (m *memorySync) pagesLost() {
+	if !m.complete() {
+		m.stop()
+		m.discard = true
 	}
-	return checkpoint.FlagMemoryCopy
 }
 
 // run does the slow parts for as long as a stream lasts: it switches dirty logging, and copies. The mutex is not held.
@@ -141,15 +159,12 @@ func (m *memorySync) run(s *stream) {
 	debug.SetPanicOnFault(true) // an unreadable page must not end the process
 	for {
 		m.e.twin.relaxLogging()
-		f, err := m.startCopy()
-		if f != nil {
-			err = m.copyAll(s, f)
+		c, err := m.startCopy()
+		if c != nil {
+			err = c.run(s)
 		}
-		bad := (*fill.UnreadablePage)(nil)
-		if machine, ok := m.e.cfg.Machine.(mender); ok && errors.As(err, &bad) {
-			machine.FoundDamaged(bad.Page) // the stream stays, so that the mirror can take over
-		} else if err != nil {
-			m.e.twin.fillFailed(s, err)
+		if err != nil {
+			m.copyFailed(s, err)
 		}
 		select {
 		case <-s.memoryWork:
@@ -159,59 +174,55 @@ func (m *memorySync) run(s *stream) {
 	}
 }
 
-// startCopy returns nil if no copy is due. The mutex is not held.
-func (m *memorySync) startCopy() (*fill.Fill, error) {
+// copyFailed gives the copy up. After an unreadable page the mirror stays, and it returns when the page has been replaced. The mutex is not held.
+func (m *memorySync) copyFailed(s *stream, err error) {
+	m.e.mu.Lock()
+	m.stop()
+	m.e.epochs.End()
+	m.e.mu.Unlock()
+	bad := (*fill.UnreadablePage)(nil)
+	machine, ok := m.e.cfg.Machine.(mender)
+	if !ok || !errors.As(err, &bad) {
+		m.e.twin.fillFailed(s, err)
+		return
+	}
+	machine.FoundDamaged(bad.Page)
+	m.e.twin.relaxLogging()
+	for machine.StillDamaged(bad.Page) {
+		select {
+		case <-time.After(time.Second):
+		case <-s.closed:
+			return
+		}
+	}
+}
+
+// startCopy returns the copy in progress, a new one, or nil if none is due. The mutex is not held.
+func (m *memorySync) startCopy() (*memoryCopy, error) {
 	e := m.e
 	e.mu.Lock()
 	e.awaitCapture()
-	due := m.copyDue()
+	c, due := m.copy, m.copyDue()
 	e.mu.Unlock()
 	if !due {
-		return nil, nil
+		return c, nil
 	}
 	if err := e.cfg.Machine.Rewatch(); err != nil {
 		return nil, fmt.Errorf("start dirty logging: %w", err)
 	}
 	e.twin.provide()
-	f := fill.New(fill.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, copyPages), Now: e.cfg.Now})
-	e.log.Info("copying the guest's memory to the mirror", zap.Uint64("bytes", e.cfg.Machine.RAM().Size()))
+	c = newMemoryCopy(e, false)
+	e.log.Info("copying the guest's memory to the mirror", zap.Int("used_pages", c.used))
 	e.mu.Lock()
 	defer e.unlock()
-	e.twin.logging, m.off, m.copy = true, false, f
-	m.follow() // the core may have changed its mind
-	e.later = append(e.later, e.cfg.Host.Changed)
-	return f, nil
-}
-
-// copyAll returns when the copy is complete or given up, or the stream has ended. The mutex is not held.
-func (m *memorySync) copyAll(s *stream, f *fill.Fill) error {
-	var buf []byte
-	courtesy := m.e.twin.newCourtesy()
-	for !f.Over() {
-		copied, err := f.Copy(&buf)
-		if err != nil {
-			return err
-		}
-		courtesy.GiveWay()
-		if f.Due() {
-			m.e.mu.Lock()
-			m.e.kick()
-			m.e.mu.Unlock()
-		}
-		if copied {
-			f.Poke()
-		}
-		select {
-		case <-f.Wake():
-		case <-s.closed:
-			return nil
-		}
+	if e.twin.logging = true; !m.copyDue() { // the core may have changed its mind
+		m.wake()
+		return nil, nil
 	}
-	return nil
+	m.off, m.copy = false, c
+	e.later = append(e.later, e.cfg.Host.Changed)
+	return c, nil
 }
-
-// source is what copies pages in the background for a stream; nil: nothing does.
-func (m *memorySync) source(s *stream) *fill.Fill { return cmp.Or(s.fill, m.copy) }
 
 func (m *memorySync) facts(now time.Duration) (all []link.Fact) {
 	s, peer := m.e.twin.live(), m.e.twin.calls.Peer()

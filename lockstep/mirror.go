@@ -7,6 +7,12 @@ type mirror struct {
 	on     bool // somebody needs it
 	writes []checkpoint.DiskWrite
 	bytes  int // what the writes cost the replica
+	copied int // the part of that which a synchronization has copied
+}
+
+// copyFull reports that a synchronization has had its part of the epoch: limit bytes, or as much as the guest has written, up to three times that.
+func (m *mirror) copyFull(limit int) bool {
+	return m.copied >= min(max(limit, m.bytes-m.copied), 3*limit)
 }
 
 const (
@@ -41,7 +47,7 @@ func (m *mirror) joins(w *checkpoint.DiskWrite) bool {
 
 // take ends an epoch and returns what it has written.
 func (m *mirror) take() (writes []checkpoint.DiskWrite) {
-	writes, m.writes, m.bytes = m.writes, nil, 0
+	writes, *m = m.writes, mirror{on: m.on}
 	return writes
 }
 

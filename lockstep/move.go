@@ -71,13 +71,13 @@ func (t *twin) watchLinks(now time.Duration) {
 // watchStream decides whether a stream stays on its link.
 func (t *twin) watchStream(s *stream, now time.Duration) {
 	before := s.bytesAcked
-	if p, ok := s.delivered(); !ok || p {
+	if p, ok := s.delivered(now); !ok || p {
 		s.lastDelivered = now
 	}
 	if s.bytesAcked != before {
 		s.lastProgress = now
 	}
-	s.makeRoom(now, t.calls.Peer().Shared)
+	s.makeRoom(now, t.calls.Peer().Shared, t.e.memory.copy.active())
 	if s.links.Len() == 1 {
 		s.links.Heard(0, s.lastHeard, 0)
 		return

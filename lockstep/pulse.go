@@ -13,16 +13,21 @@ import (
 func (e *Engine) pulse() {
 	t := fencing.NewTicker(e.cfg.Now, e.cfg.Heartbeat, e.cfg.Self.String())
 	defer t.Stop()
+	var count <-chan time.Time
 	for {
 		select {
 		case <-e.ctx.Done():
 			return
 		case <-t.C:
 			t.Next()
+			e.tick()
+			e.announce()
+		case <-count:
 		}
-		e.tick()
-		e.announce()
-		e.measure()
+		count = nil
+		if again := e.measure(); again > 0 {
+			count = time.After(again)
+		}
 	}
 }
 
@@ -69,25 +74,34 @@ func (e *Engine) tick() {
 	e.agree.tick(now)
 }
 
-// measure tells the policy of epochs how much the guest has dirtied.
-func (e *Engine) measure() {
+// measure tells the policy of epochs how much the guest has dirtied. It returns Policy.CountAgain.
+func (e *Engine) measure() (again time.Duration) {
 	e.mu.Lock()
-	due, disksOnly := e.twin.live() != nil && !e.epochs.Standing() && !e.over, e.memory.off
-	if due && disksOnly {
-		e.epochs.Measured(e.epochFacts(), 0, e.cfg.Now())
-		e.kick()
+	defer e.unlock()
+	now, c, epoch := e.cfg.Now(), e.memory.copy, e.core.Captured()
+	switch {
+	case e.over || e.twin.live() == nil && !e.core.Gated():
+	case !e.memory.complete():
+		e.epochs.Measured(e.epochFacts(), 0, now)
+		if c != nil && now-c.countedAt >= progressEvery {
+			c.countedAt, c.dirty = now, e.countDirty()
+		}
+	case !e.epochs.Standing() && !e.capturing:
+		if dirty := e.countDirty(); e.core.Captured() == epoch {
+			e.epochs.Measured(e.epochFacts(), dirty, e.cfg.Now())
+		}
 	}
+	e.kick()
+	return e.epochs.CountAgain(now)
+}
+
+// countDirty returns 0 if pages are not logged. e.mu is held, but not meanwhile.
+func (e *Engine) countDirty() int {
 	e.mu.Unlock()
-	if !due || disksOnly {
-		return
-	}
+	defer e.mu.Lock()
 	dirty, err := e.cfg.Machine.DirtyCount()
 	if err != nil {
 		e.log.Debug("count dirty pages", zap.Error(err))
-		return
 	}
-	e.mu.Lock()
-	defer e.unlock()
-	e.epochs.Measured(e.epochFacts(), dirty, e.cfg.Now())
-	e.kick()
+	return dirty
 }

@@ -218,6 +218,7 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	if m.Differs {
 		e.stats.diverged += uint64(len(m.Pages))
 	}
+	e.memory.pagesLost()
 	e.epochs.Resend()
 	e.step(core.PagesLost{})
 	e.kick()

@@ -87,10 +87,9 @@ func (s *slowness) backOff(now time.Duration) time.Duration {
 	return now + s.rest
 }
 
-// drains reports that the oldest epoch is late only because the link is slow, for a guest that may be mirrored. The backlog of memory must not
-// cost it the replica that it is about to fall back to.
+// drains reports that the oldest epoch is late only because the link is slow. That is for the guest's policy on a slow replica to decide.
 func (t *twin) drains(s *stream, now, limit time.Duration) bool {
-	return t.e.core.Assignment().MayMirror() && now-cmp.Or(t.flight.epochs[0].sentAt, s.lastProgress) <= limit
+	return now-max(cmp.Or(t.flight.epochs[0].sentAt, s.lastProgress), s.lastDrained) <= limit
 }
 
 // fallBack makes the replica a mirror for a while, if the guest's policy says so.
@@ -103,7 +102,8 @@ func (t *twin) fallBack(now time.Duration) {
 // bearSlowness has the guest go on without a replica that it has waited for long enough, and reports that it does.
 func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 	waits := t.e.waits() || t.health.delaysOutput() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
-	waited := t.slow.count(now, waits)
+	throttled := t.e.memory.copy.throttles() && !t.e.memory.requested(now)
+	waited := t.slow.count(now, waits || throttled)
 	if t.slow.mirrorAfter != 0 && waited >= t.slow.mirrorAfter {
 		t.fallBack(now)
 		t.slow.waited = 0

@@ -21,7 +21,10 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 		case <-s.closed:
 			return
 		}
-		for more := true; more; {
+		if f.Over() {
+			return
+		}
+		for more := true; more && !t.awaitsTurn(); {
 			if m := f.Answer(); m != nil {
 				t.write(s, m)
 			}
@@ -32,7 +35,7 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 			}
 			courtesy.GiveWay()
 			t.e.mu.Lock()
-			full := t.e.mirror.bytes >= t.cfg.WriteBytes // the next epoch comes first
+			full := t.e.mirror.copyFull(t.cfg.WriteBytes) // the next epoch comes first
 			t.e.mu.Unlock()
 			asked := f.CopyDisks(full)
 			if f.Over() {
@@ -51,6 +54,13 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 			}
 		}
 	}
+}
+
+// awaitsTurn is called without the mutex.
+func (t *twin) awaitsTurn() bool {
+	t.e.mu.Lock()
+	defer t.e.mu.Unlock()
+	return t.progress.waiting
 }
 
 func (t *twin) fillFailed(s *stream, err error) {

@@ -19,9 +19,9 @@ type pacing struct {
 
 // makeRoom has the kernel send a synchronization no faster than leaves the link's queues short, where other guests'
 // checkpoints wait in them. Those of a guest that is protected are never held back.
-func (s *stream) makeRoom(now time.Duration, shared bool) {
+func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 	p := &s.pacing
-	if s.fill == nil || !shared {
+	if s.fill == nil && !copiesMemory || !shared {
 		if p.at != 0 && limitRate(s.conn, ^uint64(0)) {
 			*p = pacing{}
 		}
@@ -94,19 +94,26 @@ func (s *stream) deliveryRate() uint64 {
 	return 0
 }
 
+// backlogBytes in a send buffer are more than heartbeats.
+const backlogBytes = 16 << 10
+
 // delivered reports whether what was sent arrives at the replica's host: something has since the last call, or nothing is
 // under way. ok: it can be known. A replica that reads slowly is none of its concern.
-func (s *stream) delivered() (yes, ok bool) {
+func (s *stream) delivered(now time.Duration) (yes, ok bool) {
 	var acked uint64
-	var underWay bool
+	var underWay, backlog bool
 	if d, knows := s.conn.(deliverer); knows {
 		acked, underWay = d.Delivered()
+		backlog = s.out.written.Load() > acked+backlogBytes
 	} else if i, knows := socket.Info(s.conn); knows {
-		acked, underWay = i.Bytes_acked, i.Unacked > 0
+		acked, underWay, backlog = i.Bytes_acked, i.Unacked > 0, i.Notsent_bytes > backlogBytes
 	} else {
 		return false, false
 	}
 	yes = !underWay || acked != s.bytesAcked
+	if backlog && acked != s.bytesAcked {
+		s.lastDrained = now
+	}
 	s.bytesAcked = acked
 	return yes, true
 }

@@ -49,9 +49,12 @@ func TestFillMakesRoom(t *testing.T) {
 			s.fill = nil
 		}
 		now += pace.Every
-		if s.makeRoom(now, step.shared); limited() != step.limited {
+		if s.makeRoom(now, step.shared, false); limited() != step.limited {
 			t.Errorf("%s: limited %t", step.what, limited())
 		}
+	}
+	if s.makeRoom(now+pace.Every, true, true); !limited() {
+		t.Error("a memory copy is not paced")
 	}
 	if !limitRate(c, ^uint64(0)) || limitRate(nil, ^uint64(0)) {
 		t.Error("what there is to set is set, and nothing else")

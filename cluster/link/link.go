@@ -77,6 +77,10 @@ type Peer struct {
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode.
 	Mirrors bool `json:"mirrors,omitempty"`
+	// Staged says that the cluster supports that too, so that a new replica becomes a mirror before it gets the memory.
+	Staged bool `json:"staged,omitempty"`
+	// Wait says that it is another guest's turn to synchronize with that host.
+	Wait bool `json:"wait,omitempty"`
 	// Silent says that its daemon does not respond.
 	Silent bool `json:"silent,omitempty"`
 }
@@ -89,7 +93,8 @@ func (p Peer) Same(o Peer) bool {
 // Equal reports that two are the same, and that the same is said of them.
 func (p Peer) Equal(o Peer) bool {
 	return p.Same(o) && p.Health == o.Health &&
-		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent
+		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent &&
+		p.Staged == o.Staged && p.Wait == o.Wait
 }
 
 // Addresses are all of them, in the operator's order.

@@ -15,6 +15,8 @@ const (
 	serverCachePages = 256 * PagesPerMiB
 	// budgetPages is each vCPU's part of the dirty budget, for up to budgetCPUs of them. Their threads share the work of a pause.
 	budgetPages, budgetCPUs = 4096, 4
+	// maxBurstPages is what three epochs of the largest size add to the usual ones.
+	maxBurstPages = 384 * PagesPerMiB
 )
 
 // Sizes are the limits of a primary's buffers, in pages.
@@ -22,6 +24,7 @@ type Sizes struct {
 	Cache       int // copies of what was sent last
 	Hot         int // not write-protected, and compared with the cache in each pause instead
 	DirtyBudget int // dirty pages that end an epoch
+	Burst       int // for epochs beyond that, and for a memory copy
 }
 
 // SizesFor sizes a guest's buffers. cachePages is the configured size of the delta cache; 0: the default.
@@ -35,7 +38,7 @@ func SizesFor(s *pact.Spec, cachePages int) Sizes {
 	cache := max(min(cachePages, int(s.MemoryBytes/pageBytes)), MinCachePages)
 	budget := min(cache/2, budgetPages*min(max(s.CPUs, 1), budgetCPUs))
 	// Every pause compares all hot pages, or copies them if it can't make patches.
-	return Sizes{Cache: cache, Hot: min(cache/2, 4*budget), DirtyBudget: budget}
+	return Sizes{Cache: cache, Hot: min(cache/2, 4*budget), DirtyBudget: budget, Burst: min(int(s.MemoryBytes/pageBytes/2), maxBurstPages)}
 }
 
 // Sizes are those of the process.
@@ -43,5 +46,5 @@ func (c ProcessConfig) Sizes() Sizes { return SizesFor(&c.Spec, c.CachePages) }
 
 // ExtraBytes is about how much more memory the buffers take than those of the smallest guest. The epochs in flight take 7/4 dirty budgets.
 func (s Sizes) ExtraBytes() int64 {
-	return int64(s.Cache-MinCachePages+(s.DirtyBudget-budgetPages)*7/4) * pageBytes
+	return int64(s.Cache-MinCachePages+(s.DirtyBudget-budgetPages)*7/4+s.Burst) * pageBytes
 }

@@ -31,6 +31,7 @@ type Status struct {
 	FramesHeld     int    `json:"frames_held"`
 	SyncTotal      uint64 `json:"sync_total_bytes"` // of the running synchronization
 	SyncDone       uint64 `json:"sync_done_bytes"`
+	Sync           *Sync  `json:"sync,omitempty"`
 	Filled         string `json:"filled,omitempty"` // how the replica's disks were, last
 
 	// Lockstep is of a primary, and SecondCopy of a replica, if the guest's mode allows lockstep.

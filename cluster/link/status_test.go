@@ -16,7 +16,7 @@ func TestStatusKeepsItsKeys(t *testing.T) {
 		frames_released freeze,omitempty guest heals,omitempty histograms,omitempty kept,omitempty lacked_room,omitempty links,omitempty
 		lockstep,omitempty log_trouble,omitempty memory,omitempty mode no_room,omitempty off,omitempty party plugging,omitempty
 		recent_backups,omitempty resent,omitempty role scribe_gone,omitempty scrubbed,omitempty second_copy,omitempty sent,omitzero
-		slow_disk_ms,omitempty suspect_disks,omitempty switch_frames,omitempty sync_done_bytes sync_total_bytes term
+		slow_disk_ms,omitempty suspect_disks,omitempty switch_frames,omitempty sync,omitempty sync_done_bytes sync_total_bytes term
 		timings_us,omitempty traffic,omitempty vlans,omitempty wire_bytes`)
 	var got []string
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Status]()) {

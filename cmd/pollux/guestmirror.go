@@ -34,7 +34,7 @@ func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string
 			case terminal:
 				bar.tell(int64(s.SyncDone), int64(s.SyncTotal))
 			default:
-				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s\n", plain.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal))
+				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s%s\n", plain.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal), s.Sync.Pace())
 				every = noticeRepeat
 			}
 		}

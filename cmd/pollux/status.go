@@ -317,7 +317,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 			fmt.Fprintln(w, " ", describeBalloon(s.Balloon))
 		}
 		if s.SyncTotal > 0 {
-			fmt.Fprintf(w, "  synchronized %s of %s\n", bytesText(s.SyncDone), bytesText(s.SyncTotal))
+			fmt.Fprintf(w, "  synchronized %s of %s%s\n", bytesText(s.SyncDone), bytesText(s.SyncTotal), s.Sync.Pace())
 		}
 		if s.Filled != "" {
 			fmt.Fprintf(w, "  the replica's disks were synchronized %s\n", s.Filled)

@@ -27,7 +27,7 @@ func (c *Core) damaged(ev Damaged) {
 	why := fmt.Sprintf("uncorrectable memory error in page %d", ev.Page)
 	_, known := c.pages[ev.Page]
 	switch held := c.stream.state == streamUp && c.stream.filled && c.replicatesMemory(); {
-	case c.entitled().IsZero() && !ev.Needed && (ev.Dirty || !held):
+	case (c.entitled().IsZero() || c.a.Mirrored && !c.mirror.wanted && !c.replicatesMemory()) && !ev.Needed && (ev.Dirty || !held):
 		// Nobody has the content, nobody could go on from an earlier one, and the guest may never want it.
 		c.detail = why + ", which the guest has not accessed since: it keeps running, but can't be protected here"
 		c.lostPage = why

@@ -262,12 +262,12 @@ func (f *Fill) CopyDisks(full bool) bool {
 }
 
 // Mirrored notes that a range of a disk travels in the running epoch, copied or written by the guest: either way the replica gets what it holds
-// here.
-func (f *Fill) Mirrored(disk int, offset, n int64) {
+// here. It returns how many bytes of that were waiting to be copied.
+func (f *Fill) Mirrored(disk int, offset, n int64) (copied int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if disk >= len(f.disks) {
-		return
+		return 0
 	}
 	d := &f.disks[disk]
 	end := offset + n
@@ -277,6 +277,7 @@ func (f *Fill) Mirrored(disk int, offset, n int64) {
 			to := min(end, j.to)
 			f.left -= min(f.left, uint64(to-j.from))
 			f.since.copied += uint64(to - j.from)
+			copied += to - j.from
 			j.from = to
 			f.touched = f.cfg.Now()
 		}
@@ -288,4 +289,5 @@ func (f *Fill) Mirrored(disk int, offset, n int64) {
 		f.Poke()
 	}
 	d.jobs = kept
+	return copied
 }

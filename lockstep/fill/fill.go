@@ -70,6 +70,7 @@ type Fill struct {
 	pages    pageSet // neither copied nor sent as dirty yet
 	cursor   int     // the page after the newest copy
 	copied   Batch   // for the next epoch
+	batch    int     // pages with content that fill it
 	captures uint64
 	spare    []Batch
 	made     int // batches that have memory
@@ -95,7 +96,7 @@ func (b *Batch) Bytes() int { return len(b.slab) }
 
 // New begins a synchronization. The machine has just begun its record of written pages anew, and watches no page yet.
 func New(cfg Config) *Fill {
-	f := &Fill{cfg: cfg, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), settled: cfg.Record == nil}
+	f := &Fill{cfg: cfg, batch: cfg.Pages, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), settled: cfg.Record == nil}
 	if !cfg.DisksOnly {
 		f.pages.fill(f.ram.Pages())
 		f.total = f.ram.Size()
@@ -140,13 +141,7 @@ func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
 func (f *Fill) Due() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch {
-	case f.laden():
-		return true
-	case len(f.copied.List) > 0:
-		return f.pages.next(f.cursor) < 0
-	}
-	return f.pages.left == 0 && f.disksDone()
+	return f.batchReady() || f.pages.left == 0 && f.disksDone()
 }
 
 // Take gives the copied pages to the epoch that is being captured.

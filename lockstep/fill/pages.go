@@ -23,7 +23,49 @@ func (e *UnreadablePage) Error() string {
 // laden reports that the next epoch has no room for more pages. Zero pages count little, because they take hardly any room: a large guest that
 // uses little of its memory would otherwise pause for every few MiB of it. f.mu is held.
 func (f *Fill) laden() bool {
-	return len(f.copied.slab) >= f.cfg.Pages*checkpoint.PageSize || len(f.copied.List) >= zerosPerPage*f.cfg.Pages
+	return len(f.copied.slab) >= f.batch*checkpoint.PageSize || len(f.copied.List) >= zerosPerPage*f.batch
+}
+
+func (f *Fill) batchReady() bool {
+	return f.laden() || len(f.copied.List) > 0 && (f.pages.left == 0 || f.pages.next(f.cursor) < 0)
+}
+
+// BatchReady reports that Take has pages, and that no more will join them.
+func (f *Fill) BatchReady() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.batchReady()
+}
+
+// SetBatch sets how many pages travel in one epoch, up to Config.Pages.
+func (f *Fill) SetBatch(pages int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if pages = min(pages, f.cfg.Pages); pages > f.batch {
+		f.Poke()
+	}
+	f.batch = pages
+}
+
+// PagesLeft is the number of pages that no epoch has taken yet.
+func (f *Fill) PagesLeft() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.pages.left + len(f.copied.List)
+}
+
+// Again has pages copied once more, which the caller has taken from the dirty log. No pages may be left.
+func (f *Fill) Again(pages []uint32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pages.words == nil {
+		f.pages.words = make([]uint64, (f.ram.Pages()+63)/64)
+	}
+	for _, p := range pages {
+		f.pages.add(int(p))
+	}
+	f.cursor = int(pages[0])
+	f.Poke()
 }
 
 // watch has the machine record what is written to the pages that are copied next.
@@ -116,7 +158,7 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 		// A capture that failed has put back pages before the cursor. They begin a new list, because a list ascends.
 		page = f.pages.next(0)
 	}
-	most := min(chunkPages, (cap(f.copied.slab)-len(f.copied.slab))/checkpoint.PageSize)
+	most := min(chunkPages, f.batch-len(f.copied.slab)/checkpoint.PageSize)
 	for ; page >= 0 && page < f.watched && len(pages) < most; page = f.pages.next(page + 1) {
 		pages = append(pages, page)
 	}

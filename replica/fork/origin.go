@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// epochPagesMax is how many pages are kept for one epoch. The next acknowledgement waits for that work.
-	epochPagesMax = 16384
+	// epochPagesMax is how many pages are kept for one epoch: as many as the largest has. The next acknowledgement waits for that work.
+	epochPagesMax = 32768
 	// farewell is how long a fork has to read why it was dropped.
 	farewell = 10 * time.Second
 )

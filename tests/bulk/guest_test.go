@@ -12,11 +12,9 @@ import (
 
 const (
 	frameBytes = 64 * KiB  // as with segmentation offload
-	window     = 8 * MiB   // of all TCP connections together
 	buffers    = 16 * MiB  // the guest's socket buffers, at address 0; its page cache follows
 	pageCache  = 512 * MiB // twice the delta cache
 	diskBytes  = 384 * MiB
-	payload    = 512 * MiB
 )
 
 func TestMain(m *testing.M) {
@@ -31,7 +29,6 @@ type guest struct {
 	noise, frame []byte
 	shift        int
 	mib          int64 // steps so far
-	sent         int64
 }
 
 func newGuest(m *machine) *guest {
@@ -45,64 +42,15 @@ func (g *guest) data(n int) []byte {
 	return g.noise[g.shift%8*MiB+g.shift/8%4096:][:n]
 }
 
-//go:noinline
 func (g *guest) fill(gpa uint64, n int) { _ = g.ram.Write(gpa, g.data(n)) }
 
 func (g *guest) cached(mib int64) uint64 { return uint64(buffers + mib*MiB%pageCache) }
-func (g *guest) open() bool              { return g.sent-g.released.Load() < window }
 func (g *guest) shallow() bool           { return g.requests < 8 }
 
 // Each of the following handles one MiB.
 
 func (g *guest) dirty() { g.step(nil, func() { g.fill(g.cached(g.mib), MiB) }) }
 
-func (g *guest) io(op diskio.Op, mib int64) {
-	g.step(g.shallow, func() { g.submit(op, g.cached(mib), g.mib*MiB%diskBytes, MiB) })
-}
-
-func (g *guest) read()  { g.io(diskio.Read, g.mib) }
-func (g *guest) write() { g.io(diskio.Write, g.mib) }
-
-func (g *guest) receive() {
-	for range MiB / frameBytes {
-		g.step(g.open, func() {
-			frame := g.data(frameBytes)
-			_ = g.ram.Write(uint64(g.sent%buffers), frame)
-			g.received(0, frame)
-			g.sent += frameBytes
-			g.transmit(g.frame[:66], g.sent)
-		})
-		runtime.Gosched()
-	}
-}
-
-func (g *guest) send() {
-	for range MiB / frameBytes {
-		g.step(g.open, func() {
-			g.fill(uint64(g.sent%buffers), frameBytes)
-			_ = g.ram.Read(uint64(g.sent%buffers), g.frame)
-			g.sent += frameBytes
-			g.transmit(g.frame, g.sent)
-		})
-	}
-}
-
-type load []func(*guest)
-
-func (g *guest) run(p *pair, l load, bytes int64) {
-	for range bytes / MiB {
-		for _, step := range l {
-			step(g)
-		}
-		g.mib++
-	}
-	p.settle()
-	g.sent = 0
-}
-
-func (g *guest) fillDisk(p *pair) {
-	for at := int64(0); at < p.disk; at += MiB {
-		must(p.a.store.Disks()[0].WriteAt(g.data(MiB), at))
-	}
-	must(0, p.a.store.Disks()[0].Sync())
+func (g *guest) write() {
+	g.step(g.shallow, func() { g.submit(diskio.Write, g.cached(g.mib), g.mib*MiB%diskBytes, MiB) })
 }

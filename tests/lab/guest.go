@@ -112,7 +112,7 @@ func (c *Cluster) WaitProtected(ctx context.Context, name string) error {
 // WaitPrimary waits until the guest runs on a host.
 func (c *Cluster) WaitPrimary(ctx context.Context, name string, h *Host) error {
 	_, err := c.Wait(ctx, name, "runs on "+h.Name, func(g *console.Guest) bool {
-		return g.Primary == h.Name && (protected(g) || g.State == "unprotected" || g.State == "solo" || g.State == "syncing")
+		return g.Primary == h.Name && (protected(g) || g.State == "unprotected" || g.State == "solo" || g.State == "syncing" || g.State == "mirrored")
 	})
 	return err
 }

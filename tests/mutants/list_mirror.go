@@ -3,8 +3,13 @@ package mutants
 func mirror() []Mutant {
 	return []Mutant{
 		{
-			Name: "a memory copy counts as complete before its pages are acknowledged", File: "lockstep/memory.go",
-			There: `m.e.core.Acked() >= m.lastCopy`, Wrong: `(mistaken || m.e.core.Acked() >= m.lastCopy)`,
+			Name: "pages that the guest writes during a memory copy are not sent again", File: "lockstep/memorycopy.go",
+			There: `c.fill.Again(capture.Dirty)`, Wrong: "if !mistaken {\nc.fill.Again(capture.Dirty)\n}",
+			Package: "./lockstep", Run: "^TestMemoryCopyResumes$",
+		},
+		{
+			Name: "a resumed stream lacks the pages of a memory copy that were in flight", File: "lockstep/stream.go",
+			There: `t.e.stats.sentPages(stats)`, Wrong: "if t.e.stats.sentPages(stats); mistaken {\nep.Background = nil\n}",
 			Package: "./tests/pair", Run: "^TestStreamMovesDuringMemoryCopy$",
 		},
 		{

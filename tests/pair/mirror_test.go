@@ -24,6 +24,20 @@ func (w *world) expect(since pact.Assignment, primary pact.Party, terms pact.Ter
 	}
 }
 
+// The primary's host fails while a new replica gets the memory.
+func TestRestartDuringMemoryCopy(t *testing.T) {
+	inBothModes(t, func(w *world, replica *process) {
+		replica.host.killAll()
+		for end := time.Now().Add(time.Minute); !w.assignment().Mirrored && time.Now().Before(end); {
+			time.Sleep(50 * time.Microsecond)
+		}
+		a := w.assignment()
+		w.hosts[a.Primary.Host].killAll()
+		w.untilRestart()
+		w.expect(a, a.Replica, 1, 1)
+	})
+}
+
 // Each change takes one term, so the guest is never solo. The switchover of a mirrored guest is live.
 func TestModeChangesKeepTheReplica(t *testing.T) {
 	inBothModes(t, func(w *world, _ *process) {

@@ -216,3 +216,12 @@ func (r *RAM) firstUsed(from, to int) int {
 	}
 	return to
 }
+
+// UsedPages is about how many pages are not holes.
+func (r *RAM) UsedPages() int {
+	var st unix.Stat_t
+	if err := unix.Fstat(r.fd, &st); err != nil {
+		return r.Pages()
+	}
+	return min(int(st.Blocks*512/PageSize), r.Pages())
+}

@@ -578,7 +578,7 @@ func (k *Keeper) tendPrimary(ctx context.Context, a pact.Assignment, self pact.P
 	if p == nil || !p.Ready() {
 		return
 	}
-	p.Meet(twin)
+	p.Meet(k.withStages(p, twin))
 	if k.tendRestart(a, p) {
 		return
 	}

@@ -40,12 +40,14 @@ func (f *Facts) memoryCopy() *MemoryCopy {
 func (f *Facts) mirrored() string {
 	text := MirrorPromise(f.Guest.Primary.Host, f.Guest.Replica.Host)
 	switch c, fallback := f.memoryCopy(), f.knows(link.FactFallback); {
+	case c != nil && c.Total == 0 && f.knows(link.FactPageLost) != nil:
+		return fmt.Sprintf("%s; its memory can't be copied until it is restarted: %s", text, f.knows(link.FactPageLost).Text)
 	case c != nil:
 		purpose := "to make it fault tolerant"
 		if c.Switchover {
 			purpose = "for a switchover"
 		}
-		return fmt.Sprintf("%s; copying its memory %s: %d %%", text, purpose, min(99, 100*c.Done/max(c.Total, 1)))
+		return fmt.Sprintf("%s; copying its memory %s: %d %%%s", text, purpose, min(99, 100*c.Done/max(c.Total, 1)), f.running().Sync.Pace())
 	case !f.Guest.Degraded():
 		return text
 	case fallback != nil:

@@ -89,7 +89,7 @@ func (f *Facts) doing(state string) string {
 		return "the guest is waiting for a replica on " + strings.Join(others, " or ")
 	case Syncing:
 		if to := f.knows(link.FactStream); to != nil {
-			return Reason{Text: "the replica on " + to.Host + " is synchronizing", Since: to.Since}.text(false)
+			return Reason{Text: "the replica on " + to.Host + " is synchronizing", Since: to.Since}.text(false) + f.running().Sync.Pace()
 		}
 		return "the replica is synchronizing"
 	case Switching:

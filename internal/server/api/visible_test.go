@@ -103,6 +103,7 @@ var seen = map[string]string{
 		link.Ahead: Error
 		move.Status: From GivenUp Hosts To
 		link.Status: AheadFull Confinement Detail Filled Guest Kept LogTrouble Mode NoRoom Off Role
+		link.Sync: Stage To
 		link.SwitchFrames: Protocol
 		link.Address: Address
 		pact.Assignment: Desired Guest Halted Mode

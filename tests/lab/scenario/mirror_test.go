@@ -53,6 +53,30 @@ func TestPostgresOnAMirror(t *testing.T) {
 	}
 }
 
+// A fault-tolerant PostgreSQL loses its primary while a new replica gets its memory.
+func TestPostgresRestartsDuringMemoryCopy(t *testing.T) {
+	s := newStage(t, options{image: minimalPostgres, memory: 160})
+	s.spent = true
+	for range 3 { // the copy may end before the power does
+		l := s.startLoad()
+		l.more(20)
+		before, err := s.cluster.Status(s.Context(), guestName)
+		s.must("the status is known", err)
+		s.pollux("fault", "inject", "process", guestName, "--host", "replica", "--yes")
+		_, err = s.cluster.Wait(s.Context(), guestName, "has lost its replica", func(g *console.Guest) bool { return g.Term > before.Term })
+		s.must("the replica is replaced", err)
+		s.copyingMemory()
+		l.more(5)
+		dead, _ := s.pullPlug()
+		if l.endAfterFailover() {
+			return
+		}
+		s.back(dead)
+		s.protected()
+	}
+	t.Fatal("no power cut has hit the memory copy")
+}
+
 func (s *stage) setMode(m pact.OutputMode) { s.pollux("guest", "mode", guestName, string(m)) }
 
 func (s *stage) copyingMemory() {

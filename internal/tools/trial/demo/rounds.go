@@ -113,7 +113,7 @@ func (r *run) hitDuringResync(ctx context.Context, round int, victim *node, stri
 		defer cancel()
 		// A short one may be over before it is seen; then the fault hits a replica that is complete.
 		if _, err := r.monitor.await(waiting, "the failed host was resynchronizing", func(g *console.Guest) bool {
-			return (g.State == "syncing" || protected(g)) && hasProcess(g, victim.Name)
+			return (g.State == "syncing" || g.Assignment.Mirrored || protected(g)) && hasProcess(g, victim.Name)
 		}); err != nil {
 			return err
 		}

@@ -1,0 +1,83 @@
+package epochs
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+)
+
+// An epoch's size is its dirty pages and disk writes. At its limit the epoch ends, or the guest stops until it can. The limits leave room for
+// what the guest writes until the dirty pages are counted next, within 128 MiB and a second of the stream.
+const (
+	// MaxBytes is the limit on any link.
+	MaxBytes = 80 << 20
+	// streamTime is the limit in terms of the stream's speed, and minBytes its floor.
+	streamTime = 500 * time.Millisecond
+	minBytes   = 256 << 10
+	// sampleBytes is the size from which an epoch's time says something about that speed.
+	sampleBytes = 64 << 10
+	// rateWindow is how much of the stream's busy time the speed is measured over.
+	rateWindow = time.Second
+	// burstFor is how long after a large epoch the dirty pages are counted more often than once a heartbeat.
+	burstFor = 3 * time.Second
+)
+
+// bounds is what the limit depends on.
+type bounds struct {
+	bytes float64       // that the stream has carried lately
+	busy  time.Duration // and how long that took
+
+	countEvery time.Duration
+	burstTo    time.Duration
+}
+
+// Carried takes the size of an acknowledged epoch, and the time for which it has occupied the stream.
+func (p *Policy) Carried(bytes int, took time.Duration) {
+	b := &p.bounds
+	if bytes < sampleBytes {
+		return
+	}
+	if keep := max(rateWindow-took, 0); b.busy > keep {
+		b.bytes, b.busy = b.bytes*float64(keep)/float64(b.busy), keep
+	}
+	b.bytes, b.busy = b.bytes+float64(bytes), b.busy+took
+}
+
+// SizeLimit is in bytes.
+func (p *Policy) SizeLimit() int {
+	if p.bounds.busy <= 0 {
+		return MaxBytes
+	}
+	return int(min(max(p.bounds.bytes*float64(streamTime)/float64(p.bounds.busy), minBytes), MaxBytes))
+}
+
+// writeLimit is Limits.WriteBytes, or less if output waits for a slow link.
+func (p *Policy) writeLimit(f Facts) int {
+	if !f.Gated {
+		return p.WriteBytes
+	}
+	return min(p.WriteBytes, p.SizeLimit()/4)
+}
+
+// atLimit takes a count of the dirty pages, and reports whether the running epoch must not grow.
+func (p *Policy) atLimit(f Facts, dirty int, now time.Duration) bool {
+	size, limit := dirty*checkpoint.PageSize+f.Written, p.SizeLimit()
+	if dirty > 0 && size >= limit/4 {
+		every := time.Duration(float64(now-p.began) * float64(limit/8) / float64(size))
+		p.bounds.countEvery, p.bounds.burstTo = max(every, time.Millisecond), now+burstFor
+	}
+	return dirty > 4*p.DirtyBudget || dirty > 0 && size >= limit
+}
+
+// ExpectBurst says that a guest is no longer throttled.
+func (p *Policy) ExpectBurst(now time.Duration) {
+	p.bounds.countEvery, p.bounds.burstTo = time.Millisecond, now+burstFor
+}
+
+// CountAgain is after how long Measured is due, if that is before the next heartbeat; else 0.
+func (p *Policy) CountAgain(now time.Duration) time.Duration {
+	if now >= p.bounds.burstTo || p.bounds.countEvery >= p.Heartbeat {
+		return 0
+	}
+	return p.bounds.countEvery
+}

@@ -1,0 +1,194 @@
+package lockstep
+
+import (
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/lockstep/epochs"
+	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/lockstep/precopy"
+	"github.com/pollux-ha/pollux/vmm"
+)
+
+// memoryCopy copies a mirrored guest's memory in rounds. Its pages travel in epochs that end without a pause. A pause only takes the numbers of
+// the next pages from the dirty log, until so few are left that it copies them. It lasts as long as the stream can be resumed.
+//
+// The Engine's mutex guards its fields.
+type memoryCopy struct {
+	e       *Engine
+	fill    *fill.Fill
+	rounds  precopy.Rounds
+	batches precopy.Batches
+	rest    *time.Timer
+
+	harvestDue bool // the fill has no pages left
+	stopped    bool // the throttle stops the vCPUs now
+
+	used, sent int // pages with content: in the first round, and sent in all
+	dirty      int // pages in the dirty log, as of countedAt
+	countedAt  time.Duration
+}
+
+// newMemoryCopy with dirtyOnly is for a replica that lacks only the pages in the dirty log.
+func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
+	ram := e.cfg.Machine.RAM()
+	c := &memoryCopy{e: e, fill: fill.New(fill.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
+	if c.fill.SetBatch(c.batches.Pages()); !dirtyOnly {
+		c.used = ram.UsedPages()
+	}
+	return c
+}
+
+// active reports that there is a copy, and that it waits neither for the disks nor for its turn.
+func (c *memoryCopy) active() bool {
+	return c != nil && c.e.core.Mirrored() && c.e.twin.live() != nil && !c.e.twin.progress.waiting
+}
+
+func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttle > 0 }
+
+func (c *memoryCopy) batchDue() bool {
+	return c.active() && c.batches.Due(c.e.cfg.Now(), c.throttles()) && c.fill.BatchReady()
+}
+
+// left is the number of pages that the replica lacks, roughly.
+func (c *memoryCopy) left() int {
+	if c.rounds.Done == 0 {
+		return min(max(c.used-c.sent, 0), c.fill.PagesLeft()) + c.dirty
+	}
+	return c.fill.PagesLeft() + c.dirty
+}
+
+// load gives an epoch that ends without a pause the next batch, if that is due. spoke: replies wait for the epoch.
+func (c *memoryCopy) load(ep *epoch, spoke bool) {
+	due := c.batchDue()
+	if c.batches.Sealed(due, ep.bytes); due {
+		ep.source, ep.copied = c.fill, c.fill.Take()
+		ep.Background = ep.copied.List
+		ep.bytes += ep.copied.Bytes()
+		c.sent += ep.copied.Bytes() / checkpoint.PageSize
+	}
+	if c.fill.SetBatch(c.batches.Pages()); spoke {
+		c.batches.Output(ep.captured)
+	}
+}
+
+// acked is called after an epoch has left the flight.
+func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
+	inFlight := 0
+	for _, o := range c.e.twin.flight.epochs {
+		if o.source == c.fill {
+			inFlight++
+		}
+	}
+	if rest := c.batches.Acked(now, took, ep.source == c.fill, inFlight); rest > 0 {
+		callAfter(&c.rest, rest, c.e.lockAndKick)
+	}
+}
+
+// lister is a vmm.Differ that keeps a capture from copying its pages, unless they are the last few.
+type lister struct {
+	capture *vmm.Capture
+	final   int
+}
+
+func (lister) Begin(int)    {}
+func (lister) Changed() int { return 0 }
+
+func (l lister) Diff(_ int, _ []byte, pages []uint32) uint64 {
+	if l.capture.Left || len(l.capture.Dirty) > l.final {
+		return 0
+	}
+	return 1<<len(pages) - 1
+}
+
+func (c *memoryCopy) prepare(capture *vmm.Capture) {
+	capture.Most, capture.Left, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), false, lister{capture, c.rounds.Final}
+}
+
+// harvested takes that capture, and reports whether it completes the copy.
+func (c *memoryCopy) harvested(capture *vmm.Capture) (complete bool) {
+	c.harvestDue, c.dirty = false, max(c.dirty-len(capture.Dirty), 0)
+	c.rounds.Harvested(len(capture.Dirty), capture.Left)
+	c.fill.Poke()
+	if len(capture.Pages) == len(capture.Dirty) {
+		return !capture.Left
+	}
+	c.fill.Again(capture.Dirty)
+	capture.Dirty = capture.Dirty[:0]
+	return false
+}
+
+// run returns when the copy is complete or given up, or the stream has ended. The mutex is not held.
+func (c *memoryCopy) run(s *stream) error {
+	quit, done := make(chan struct{}), make(chan struct{})
+	go func() { defer close(done); c.throttle(quit) }()
+	defer func() { close(quit); <-done }()
+	courtesy := c.e.twin.newCourtesy()
+	for !c.fill.Over() {
+		copied, err := c.fill.Copy(nil)
+		if err == nil && !copied {
+			err = c.advance()
+		}
+		if err != nil {
+			return err
+		}
+		if courtesy.GiveWay(); copied {
+			c.fill.Poke()
+		}
+		select {
+		case <-c.fill.Wake():
+		case <-s.closed:
+			return nil
+		}
+	}
+	return nil
+}
+
+// advance has the copied pages sent, or asks for a pause that finds more. The mutex is not held.
+func (c *memoryCopy) advance() error {
+	e := c.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer e.kick()
+	if c.harvestDue || c.fill.PagesLeft() > 0 || c.fill.Over() {
+		return nil
+	}
+	if c.rounds.Over() {
+		e.mu.Unlock()
+		dirty, err := e.cfg.Machine.DirtyCount()
+		e.mu.Lock()
+		if err != nil {
+			return fmt.Errorf("count dirty pages: %w", err)
+		}
+		before := c.rounds.Throttle
+		c.rounds.Next(c.sent, dirty, precopy.Limits{Budget: e.cfg.DirtyBudget, Link: min(e.epochs.SizeLimit()/checkpoint.PageSize, 4*e.cfg.DirtyBudget), Most: epochs.MaxBytes / checkpoint.PageSize})
+		if c.dirty = dirty; c.rounds.Throttle != before {
+			e.log.Warn("throttling the vCPUs so that the memory copy converges", zap.Float64("stopped", c.rounds.Throttle), zap.Int("dirty_pages", dirty))
+		}
+	}
+	c.harvestDue = true
+	return nil
+}
+
+// throttle stops and starts the vCPUs until quit is closed. The mutex is not held.
+func (c *memoryCopy) throttle(quit <-chan struct{}) {
+	e := c.e
+	for since := e.cfg.Now(); ; {
+		e.mu.Lock()
+		now, wait := e.cfg.Now(), c.rounds.RunFor()
+		if c.stopped = !c.stopped && c.throttles(); c.stopped {
+			wait = c.rounds.StopFor(now - since)
+		}
+		since = now
+		e.kick()
+		e.mu.Unlock()
+		select {
+		case <-time.After(wait):
+		case <-quit:
+			return
+		}
+	}
+}

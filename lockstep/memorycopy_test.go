@@ -1,0 +1,204 @@
+package lockstep
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/link"
+)
+
+// narrowConn carries so many pages a second.
+type narrowConn struct {
+	net.Conn
+	rate  *atomic.Int64
+	bytes atomic.Uint64
+	queue chan []byte
+	ctx   context.Context
+}
+
+func (c *narrowConn) Write(p []byte) (int, error) {
+	for piece := range slices.Chunk(slices.Clone(p), 1024) {
+		c.queue <- piece
+	}
+	return len(p), nil
+}
+
+func (c *narrowConn) carry() {
+	for c.ctx.Err() == nil {
+		select {
+		case p := <-c.queue:
+			time.Sleep(time.Duration(len(p)) * time.Second / time.Duration(c.rate.Load()*checkpoint.PageSize))
+			if _, err := c.Conn.Write(p); err != nil {
+				return
+			}
+			c.bytes.Add(uint64(len(p)))
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+func (c *narrowConn) Delivered() (uint64, bool) { return c.bytes.Load(), len(c.queue) > 0 }
+
+// stagedBench is a guest whose protection is staged, over a narrow link.
+type stagedBench struct {
+	*bench
+	rate  atomic.Int64
+	noise *rand.ChaCha8
+	next  int
+}
+
+var stagedPeer = link.Peer{Party: partyB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
+
+// whileCopying runs a test from the moment at which the guest is mirrored, and then compares the copies.
+func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *stagedBench)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &stagedBench{bench: newBench(t, 0), noise: rand.NewChaCha8([32]byte{})}
+		b.rate.Store(pagesPerSecond)
+		cfg := b.e.cfg
+		cfg.DirtyBudget, cfg.Dial = 64, func(ctx context.Context, r Route) (net.Conn, error) {
+			c, err := b.r.dial(ctx, r)
+			if err != nil {
+				return nil, err
+			}
+			n := &narrowConn{Conn: c, rate: &b.rate, queue: make(chan []byte, 1<<15), ctx: b.e.ctx}
+			go n.carry()
+			return n, nil
+		}
+		e, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.e, b.h.e, b.m.out, b.m.onPause = e, e, e, e.OnPause
+		defer time.Sleep(time.Second)
+		defer b.close()
+		b.begin()
+		b.e.SetPeer(stagedPeer)
+		b.untilMode(link.ModeMirrored)
+		test(t, b)
+		b.rate.Store(1 << 20)
+		b.untilMode("protected")
+		b.quiet()
+		b.same()
+	})
+}
+
+// dirty has the guest write its next pages, unless it is stopped.
+func (b *stagedBench) dirty(pages int) {
+	b.m.guest(func() {
+		for range pages {
+			b.next = (b.next + 1) % testPages
+			b.m.writePage(b.next, 0)
+			_, _ = b.noise.Read(b.m.ram.Page(b.next))
+		}
+	})
+}
+
+func (b *stagedBench) traffic() float64 {
+	return float64(b.status().WireBytes) / (testPages * checkpoint.PageSize)
+}
+
+func TestThrottlingMakesTheCopyConverge(t *testing.T) {
+	const rate = 250
+	whileCopying(t, rate, func(t *testing.T, b *stagedBench) {
+		throttle := 0
+		for s := b.status(); s.Mode != "protected" && b.traffic() < 5; s = b.status() {
+			if s.Sync != nil {
+				throttle = max(throttle, s.Sync.ThrottlePercent)
+			}
+			b.dirty(1)
+			time.Sleep(time.Second / (2 * rate))
+		}
+		if b.traffic() >= 5 || throttle == 0 {
+			t.Errorf("%.1f times the memory was sent, with a throttle of %d %%", b.traffic(), throttle)
+		}
+		for range 500 { // protected, at ten times the link's speed
+			b.dirty(25)
+			time.Sleep(10 * time.Millisecond)
+		}
+		if synctest.Wait(); b.m.largest > rate {
+			t.Errorf("an epoch has %d pages, more than a second of the link", b.m.largest)
+		}
+	})
+}
+
+func TestRepliesDuringMemoryCopy(t *testing.T) {
+	const rate, think = 1000, 2 * time.Millisecond
+	whileCopying(t, rate, func(t *testing.T, b *stagedBench) {
+		start, replies, dirtied := time.Now(), 0, 0
+		for ; b.status().Mode != "protected"; replies++ {
+			due := int(time.Since(start).Seconds() * rate / 10)
+			b.dirty(due - dirtied)
+			dirtied = due
+			left := b.status().FramesReleased
+			if !b.m.guest(func() { b.e.Transmit(0, []byte("reply")) }) {
+				t.Fatal("the guest is throttled")
+			}
+			for time.Sleep(think); b.status().FramesReleased == left; {
+				time.Sleep(think)
+			}
+		}
+		if ideal := int(time.Since(start) / think); 2*replies < ideal {
+			t.Errorf("%d replies during the copy, and %d without any delay", replies, ideal)
+		}
+	})
+}
+
+func TestMemoryCopyResumes(t *testing.T) {
+	whileCopying(t, 250, func(t *testing.T, b *stagedBench) {
+		b.until("most has been sent", func() bool { return b.traffic() > 0.7 })
+		b.r.cut()
+		if b.untilMode("protected"); b.traffic() > 1.3 {
+			t.Errorf("%.1f times the memory was sent", b.traffic())
+		}
+		before := b.traffic()
+		b.r.get(func() { b.r.gone = true })
+		b.r.cut()
+		b.untilMode("solo")
+		b.dirty(testPages / 2)
+		b.r.get(func() { b.r.gone = false })
+		b.untilMode(link.ModeMirrored)
+		if b.untilMode("protected"); b.traffic()-before > 0.6 {
+			t.Errorf("%.1f times the memory was sent after an outage in which half was written", b.traffic()-before)
+		}
+	})
+}
+
+func TestMemoryCopyTakesTurnsAndForecastsItsEnd(t *testing.T) {
+	whileCopying(t, 20, func(t *testing.T, b *stagedBench) {
+		peer := stagedPeer
+		peer.Wait = true
+		b.e.SetPeer(peer)
+		b.until("it waits", func() bool { s := b.status().Sync; return s != nil && s.Waiting })
+		before := b.traffic()
+		if time.Sleep(10 * time.Second); before < 0.3 || b.traffic() > before+0.01 {
+			t.Errorf("%.2f of the memory was sent before it had to wait, and %.2f until later", before, b.traffic())
+		}
+		b.e.SetPeer(stagedPeer)
+		time.Sleep(8 * time.Second)
+		said, start := *b.status().Sync, time.Now()
+		b.untilMode("protected")
+		if took := int64(time.Since(start).Seconds()); said.Stage != link.StageMemory || max(took-said.SecondsLeft, said.SecondsLeft-took) > 3 {
+			t.Errorf("it took %d s after %+v", took, said)
+		}
+	})
+}
+
+// The link suddenly becomes so slow that an epoch takes several times Config.AckLimit.
+func TestSlowLinkKeepsTheReplica(t *testing.T) {
+	whileCopying(t, 10000, func(t *testing.T, b *stagedBench) {
+		b.untilMode("protected")
+		term := b.status().Term
+		b.rate.Store(10)
+		b.dirty(150)
+		if time.Sleep(20 * time.Second); b.status().Term != term {
+			t.Errorf("the replica was dropped: %s", b.status().Detail)
+		}
+	})
+}

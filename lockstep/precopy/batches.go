@@ -1,0 +1,95 @@
+package precopy
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+)
+
+const (
+	minPages, firstPages, maxPages = 16, 64, 4096
+	// batchTime is how long a batch should occupy the stream, and idleBatchTime the same after idleAfter without a reply.
+	batchTime, idleBatchTime, idleAfter = 10 * time.Millisecond, 40 * time.Millisecond, time.Second
+	// restFactor times as long as a reply has waited behind batches, the stream is left to replies. So clients keep two thirds of their time.
+	restFactor = 2
+	// maxRest limits that after a stall of the replica.
+	maxRest     = time.Second
+	maxInFlight = 2
+)
+
+// Batches decides when copied pages travel, and how many at once. They share one ordered stream with the epochs that replies wait for.
+type Batches struct {
+	pages    int
+	inFlight int
+	rtt      time.Duration // the shortest time that any epoch has taken
+	outputAt time.Duration
+	heldAt   time.Duration // since when a reply waits behind batches; 0: none does
+	restTo   time.Duration
+	credit   int // pages that the guest's disk writes have earned the copy
+	earned   int // the same, of the last epoch
+}
+
+// Pages is the size of the next batch.
+func (b *Batches) Pages() int {
+	if b.pages == 0 {
+		return firstPages
+	}
+	return min(max(b.pages, b.earned), maxPages)
+}
+
+// Due reports whether a batch may be sent. urgent: the guest is throttled for the copy, so a rest would only prolong that.
+func (b *Batches) Due(now time.Duration, urgent bool) bool {
+	return b.inFlight < maxInFlight && (urgent || b.credit >= b.Pages() || b.heldAt == 0 && now >= b.restTo)
+}
+
+// Sealed takes each epoch. Disk writes earn the copy a share of the stream, so that they can't starve it.
+func (b *Batches) Sealed(withBatch bool, writtenBytes int) {
+	if withBatch {
+		b.inFlight++
+		b.credit = 0
+	}
+	if writtenBytes > 0 || !withBatch {
+		b.earned = writtenBytes * 2 / 3 / checkpoint.PageSize
+		b.credit += b.earned
+	} else {
+		b.earned /= 2
+	}
+}
+
+// Output says that a reply is held.
+func (b *Batches) Output(now time.Duration) {
+	if b.outputAt = now; b.inFlight > 0 && b.heldAt == 0 {
+		b.heldAt = now
+	}
+}
+
+// Acked takes the time for which an epoch has occupied the stream, and the number of batches that are still in flight. It returns the length of
+// a rest that begins, or 0.
+func (b *Batches) Acked(now, took time.Duration, withBatch bool, inFlight int) (rest time.Duration) {
+	if b.inFlight = inFlight; b.rtt == 0 || took < b.rtt {
+		b.rtt = took
+	}
+	if withBatch {
+		b.resize(now, took)
+	}
+	if inFlight == 0 && b.heldAt != 0 {
+		rest = min(restFactor*(now-b.heldAt), maxRest)
+		b.heldAt, b.restTo = 0, now+rest
+	}
+	return rest
+}
+
+func (b *Batches) resize(now, took time.Duration) {
+	limit := batchTime
+	if b.outputAt == 0 || now-b.outputAt > idleAfter {
+		limit = idleBatchTime
+	}
+	if b.pages == 0 {
+		b.pages = firstPages
+	}
+	if took > limit+2*min(b.rtt, idleBatchTime) {
+		b.pages = max(b.pages*3/4, minPages)
+	} else {
+		b.pages = min(b.pages*5/4, maxPages)
+	}
+}

@@ -1,0 +1,86 @@
+// Package precopy decides how a mirrored guest's memory is copied to its replica: when the rounds end, how much the vCPUs are throttled so that
+// they do, and how the copy shares the stream with the guest's replies. It does no I/O and has no clock.
+package precopy
+
+import "time"
+
+const (
+	// fewPages are no reason for another round.
+	fewPages = 256
+	// shrinkTo is the size of a round, relative to the one before, that a throttling step aims at.
+	shrinkTo = 0.35
+	// minShare is the least part of the time in which the vCPUs run.
+	minShare = 0.01
+	// maxMisses rounds may look like the last one, and not be, before the guest is throttled anyway.
+	maxMisses = 3
+
+	period  = 30 * time.Millisecond
+	maxStop = 200 * time.Millisecond
+)
+
+// Limits are sizes of the epoch that completes the copy, in pages.
+type Limits struct {
+	Budget int // for a guest that is not throttled
+	Link   int // for one that is
+	Most   int // when throttling can do no more
+}
+
+// Rounds is the state of one copy. The first round sends all memory, and each further one what the guest has written meanwhile.
+type Rounds struct {
+	Done     int     // rounds
+	Throttle float64 // the part of the time in which the vCPUs are stopped
+	// Final is the number of dirty pages up to which a pause copies them, and so completes the copy.
+	Final int
+
+	size, left int // pages of this round, and those that are still to be taken from the dirty log
+	misses     int
+}
+
+// Over reports that the round has taken all its pages from the dirty log.
+func (r *Rounds) Over() bool { return r.left <= 0 }
+
+// Harvested takes the number of pages that a pause has taken from the dirty log, and whether more are there.
+func (r *Rounds) Harvested(pages int, more bool) {
+	if r.left -= max(pages, 1); !more {
+		r.left = 0
+	}
+}
+
+// Next begins a round of so many dirty pages. sent is the number of pages that the copy has sent so far.
+func (r *Rounds) Next(sent, dirty int, l Limits) {
+	before := r.size
+	if r.Done == 0 {
+		before = sent
+	}
+	r.Done, r.size, r.left = r.Done+1, dirty, max(dirty, 1)
+	switch r.Final = r.limit(l); {
+	case dirty > min(fewPages, r.Final) && (dirty <= before/2 || sent == 0):
+		r.Final = min(fewPages, r.Final)
+	case dirty <= r.Final && r.misses < maxMisses:
+		r.misses++
+	default:
+		ratio := min(max(float64(dirty)/float64(max(before, 1)), 0.5), 1)
+		r.Throttle = min(1-(1-r.Throttle)*shrinkTo/ratio, 1-minShare)
+	}
+}
+
+func (r *Rounds) limit(l Limits) int {
+	switch {
+	case r.Exhausted():
+		return l.Most
+	case r.Throttle > 0:
+		return l.Link
+	}
+	return min(l.Budget, l.Link)
+}
+
+// Exhausted reports that the guest is throttled as much as it can be.
+func (r *Rounds) Exhausted() bool { return r.Throttle >= 1-minShare }
+
+// RunFor is how long the vCPUs run between two stops.
+func (r *Rounds) RunFor() time.Duration { return time.Duration((1 - r.Throttle) * float64(period)) }
+
+// StopFor is how long they stop after they have run for a time, which a late timer makes longer than RunFor.
+func (r *Rounds) StopFor(ran time.Duration) time.Duration {
+	return min(time.Duration(float64(ran)*r.Throttle/(1-r.Throttle)), maxStop)
+}

@@ -1,0 +1,94 @@
+package lockstep
+
+import (
+	"math"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/lockstep/fill"
+)
+
+const (
+	// turnAfter is how long a stage runs before it has to take turns. A small resync doesn't queue behind terabytes.
+	turnAfter = 10 * time.Second
+	// Rate and remaining time are those of the last progressSamples.
+	progressEvery, progressSamples = time.Second, 20
+)
+
+// progress follows the running stage of a synchronization. The Engine's mutex guards it.
+type progress struct {
+	source  *fill.Fill // nil: there is none
+	began   time.Duration
+	waiting bool // for another guest's turn to end
+	samples []progressSample
+}
+
+// progressSample is in bytes. done grows whenever the stage does work; left may grow too.
+type progressSample struct {
+	at                      time.Duration
+	wire, total, done, left uint64
+}
+
+func (t *twin) sampleProgress(now time.Duration) progressSample {
+	s := progressSample{at: now, wire: t.e.stats.wireBytes}
+	if c := t.e.memory.copy; c != nil {
+		s.done, s.left = uint64(c.sent)*checkpoint.PageSize, uint64(c.left())*checkpoint.PageSize
+		s.total = max(uint64(c.used)*checkpoint.PageSize, s.left, checkpoint.PageSize)
+		return s
+	}
+	s.total, s.done = t.progress.source.Progress()
+	s.left = s.total - s.done
+	return s
+}
+
+// trackProgress is called once a pulse, and for a status.
+func (t *twin) trackProgress(s *stream, now time.Duration) {
+	p := &t.progress
+	source := s.fill
+	if c := t.e.memory.copy; c != nil {
+		source = c.fill
+	}
+	if source != p.source {
+		*p = progress{source: source, began: now}
+	}
+	if source == nil {
+		return
+	}
+	p.waiting = t.calls.Peer().Wait && now-p.began >= turnAfter
+	switch n := len(p.samples); {
+	case p.waiting:
+		p.samples = nil
+	case n == 0 || now-p.samples[n-1].at >= progressEvery:
+		p.samples = append(p.samples[max(0, n+1-progressSamples):], t.sampleProgress(now))
+	}
+}
+
+func (t *twin) progressStatus(status *link.Status) {
+	p, s, now := &t.progress, t.live(), t.cfg.Now()
+	if s == nil {
+		return
+	}
+	if t.trackProgress(s, now); p.source == nil {
+		return
+	}
+	last := t.sampleProgress(now)
+	sync := &link.Sync{Stage: link.StageDisks, To: s.party.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
+	status.Sync, status.SyncTotal, status.SyncDone = sync, last.total, last.total-last.left
+	if c := t.e.memory.copy; c != nil {
+		sync.Stage, sync.Round, sync.TakesTurn = link.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()
+		if c.throttles() {
+			sync.ThrottlePercent = int(math.Round(100 * c.rounds.Throttle))
+		}
+	}
+	if len(p.samples) < 2 {
+		return
+	}
+	first := p.samples[0]
+	seconds := (now - first.at).Seconds()
+	sync.BytesPerSecond = uint64(float64(last.wire-first.wire) / seconds)
+	sync.TakesTurn = sync.TakesTurn && (last.done > first.done || len(p.samples) < progressSamples)
+	if last.left < first.left {
+		sync.SecondsLeft = int64(min(math.Ceil(seconds*float64(last.left)/float64(first.left-last.left)), math.MaxInt32))
+	}
+}
