@@ -110,8 +110,9 @@ func (c *memoryCopy) prepare(capture *vmm.Capture) {
 
 // harvested takes that capture, and reports whether it completes the copy.
 func (c *memoryCopy) harvested(capture *vmm.Capture) (complete bool) {
-	c.harvestDue, c.dirty = false, max(c.dirty-len(capture.Dirty), 0)
-	c.rounds.Harvested(len(capture.Dirty), capture.Left)
+	pages := len(capture.Dirty) + len(capture.Zero)
+	c.harvestDue, c.dirty = false, max(c.dirty-pages, 0)
+	c.rounds.Harvested(pages, capture.Left)
 	c.fill.Poke()
 	if len(capture.Pages) == len(capture.Dirty) {
 		return !capture.Left

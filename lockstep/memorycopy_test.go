@@ -202,3 +202,27 @@ func TestSlowLinkKeepsTheReplica(t *testing.T) {
 		}
 	})
 }
+
+// hugeMachine has written 1 GiB.
+type hugeMachine struct{ *fakeMachine }
+
+func (hugeMachine) DirtyCount() (int, error) { return 1 << 30 / checkpoint.PageSize, nil }
+
+func TestStreamDoesNotResumeWithAHugeEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, 0)
+		defer b.close()
+		b.e.cfg.Machine = hugeMachine{b.m}
+		b.begin()
+		b.e.SetPeer(stagedPeer)
+		if b.untilMode("protected"); !b.e.twin.outgrown() {
+			t.Error("a stream would resume while output waits")
+		}
+		term := b.status().Term
+		b.r.cut()
+		b.until("protected again", func() bool { s := b.status(); return s.Term > term && s.Mode == "protected" })
+		if b.r.fills != 1 {
+			t.Errorf("%d fills", b.r.fills)
+		}
+	})
+}

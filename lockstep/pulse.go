@@ -80,7 +80,7 @@ func (e *Engine) measure() (again time.Duration) {
 	defer e.unlock()
 	now, c, epoch := e.cfg.Now(), e.memory.copy, e.core.Captured()
 	switch {
-	case e.over || e.twin.live() == nil && !e.core.Gated():
+	case e.over || e.twin.live() == nil:
 	case !e.memory.complete():
 		e.epochs.Measured(e.epochFacts(), 0, now)
 		if c != nil && now-c.countedAt >= progressEvery {

@@ -16,7 +16,7 @@ func TestGuestStopsAtTheSizeLimit(t *testing.T) {
 		"by bytes":               {1000, 70, Facts{Replica: Follows, Gated: true, Written: 20 << 20}, true},
 		"by the link":            {10, 6, Facts{Replica: Follows, Gated: true}, true},
 		"disk writes alone":      {10, 0, Facts{Replica: Follows, Gated: true, Written: 6 << 20}, true},
-		"no stream, no decision": {1000, 90, Facts{Gated: true}, true},
+		"no stream, no decision": {1000, 90, Facts{Gated: true}, false},
 		"solo":                   {1000, 90, Facts{}, false},
 	} {
 		p := New(Limits{InFlight: 3, DirtyBudget: 64 * pagesPerMiB, WriteBytes: 8 << 20, Heartbeat: time.Second}, 0)
