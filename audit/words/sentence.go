@@ -305,7 +305,7 @@ func fence(e *event) string {
 
 func diskMark(e *event) string {
 	if e.has("state") {
-		return e.say("the disks of {guest} on {member} are now {state}")
+		return e.say("the disks of {guest} on {member} are now {state}[, rolled back to {rolled_back_to}]")
 	}
 	return e.say("the disks of {guest} on {member}[: {what:text}][: {reason:text}]")
 }

@@ -195,7 +195,7 @@ func (h *hearing) hosts(a pact.Assignment, voters []string, since time.Time) map
 		if w := h.of(a.Guest, name); !w.asked.Before(since) {
 			all[name] = health.Host{
 				Note: w.info.Notes[a.Guest], NoteSince: w.info.NotesSince[a.Guest], Forced: w.info.Forced[a.Guest], Older: w.asked.Before(h.changes[a.Guest].at),
-				Hindrances: hindrances(a, w.info), Ends: w.info.Ending, Processes: w.processes[a.Guest],
+				Hindrances: hindrances(a, w.info), Ends: w.info.Ending, Processes: w.processes[a.Guest], Inconsistent: w.info.Inconsistent[a.Guest],
 			}
 		} else if !h.last[name].Before(since) {
 			all[name] = health.Host{Older: true} // it has told of other guests

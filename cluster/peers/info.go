@@ -6,6 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -48,6 +49,8 @@ type HostInfo struct {
 	Version   string            `json:"version"`
 	Processes []ProcessInfo     `json:"processes"`
 	Notes     map[string]string `json:"notes,omitempty"` // by guest: why it is not where it should be
+	// Inconsistent are the guests whose disk copies here are partly overwritten. Until level 5: a member may not tell.
+	Inconsistent map[string]*health.Inconsistent `json:"inconsistent,omitempty"`
 	// NotesSince is when each note began. Until level 2: a member may not tell.
 	NotesSince map[string]link.Moment `json:"notes_since,omitempty"`
 	Forced     map[string]string      `json:"forced,omitempty"`  // by guest: why it was stopped by force, until it starts again

@@ -119,6 +119,9 @@ func (t *Teller) look(age time.Duration) *telling {
 	for guest, why := range own.Forced {
 		now.guests[guest] += sum("forced", guest, why)
 	}
+	for guest, i := range own.Inconsistent {
+		now.guests[guest] += sum("inconsistent", guest, i)
+	}
 	for guest, cards := range own.Cards {
 		now.guests[guest] += sum("cards", guest, cards)
 	}

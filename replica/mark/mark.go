@@ -50,6 +50,8 @@ type Mark struct {
 	Device string `json:"device,omitempty"`
 	// Plug is that of the disk's pact.Place, where the copy was made while the guest ran: no term tells it from an earlier disk's then.
 	Plug uint32 `json:"plug,omitempty"`
+	// Undo is the ID of the undo log that has the previous state of an inconsistent copy. Releases that write without the log drop it.
+	Undo uint64 `json:"undo,omitempty"`
 }
 
 // Errors of this package.

@@ -52,6 +52,9 @@ func (a *Ahead) Write(write checkpoint.DiskWrite) error {
 		return err
 	}
 	return a.do(func() error {
+		if err := w.previous.save(writes); err != nil {
+			return err
+		}
 		n, err := applyWrites(w.disks, writes, func() error { return nil })
 		switch w.applied += n; {
 		case blockfile.NoRoom(err):

@@ -5,7 +5,7 @@
 //
 //	primary     the machine's disk worker, through Disk
 //	replica     the store's worker, from the journal, epochs in order
-//	being synchronized   the store's worker, without a journal: the disk is marked inconsistent
+//	being synchronized   the store's worker, without a journal: the disk is marked inconsistent, and an undo log may keep its previous state
 //	copied ahead         the same, until any of the others begins
 //
 // Invariants: the mark says inconsistent before the first block of a synchronization is written; the

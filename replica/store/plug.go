@@ -78,6 +78,12 @@ func (s *Store) Detach() error {
 	defer s.changing.Unlock()
 	return s.onWorker(func() error {
 		n := len(s.all()) - 1
+		if p := &s.w.previous; p.log.Active() && p.log.Size(n) > 0 {
+			if err := p.giveUpOn(errors.New("one of its disks was removed")); err != nil {
+				s.w.fail(err)
+				return err
+			}
+		}
 		list, d := s.all()[:n], s.all()[n]
 		s.marks, s.w.disks = s.marks[:n], s.w.disks[:n]
 		s.open.Store(&list)

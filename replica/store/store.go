@@ -51,6 +51,10 @@ type Config struct {
 	WrapJournal func(journal.File) journal.File
 	// Intercept is Watch.Intercept.
 	Intercept func(journal bool, kind vitals.Access) error
+	// CopyPrevious lets a test keep the disks' previous state on a file system without reflinks.
+	CopyPrevious bool
+	// OnPreviousLost is told why a resync has given up the disks' previous state. It may be nil.
+	OnPreviousLost func(error)
 	// OnDamage is told of each range that was repaired, or newly listed as damaged. It may be nil.
 	OnDamage func(disk int, damage cbt.Damage, repaired bool)
 }
@@ -114,9 +118,10 @@ type Store struct {
 // Open opens and locks all disks and replays the journal. ctx bounds the wait for a predecessor.
 func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes, onDamage: cfg.OnDamage, watch: Watch{Intercept: cfg.Intercept}}
+	var kept previous
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, s.closeFiles())
+			err = errors.Join(err, kept.log.Close(), s.closeFiles())
 		}
 	}()
 	writable, doubt := false, ""
@@ -151,12 +156,19 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		}
 		s.openTracking()
 		s.replaced.open(filepath.Dir(cfg.Journal))
+		if kept, err = s.openPrevious(cfg); err != nil {
+			return nil, err
+		}
+		if kept.enabled {
+			defer s.keepTimes()()
+		}
 		if j, err = s.openJournal(cfg, files); err != nil {
 			return nil, err
 		}
 	}
 	s.torn.Store(mark.Worst(s.writableMarks()).State == mark.Inconsistent)
 	s.w = newWorker(files, j, s.settled)
+	s.w.previous = kept
 	limit := cfg.HangLimit
 	if limit == 0 {
 		limit = DefaultHangLimit
@@ -186,7 +198,7 @@ func (s *Store) readMark(d *Disk) (m mark.Mark, known bool, err error) {
 	}
 	if d.Created && m.State != mark.None {
 		// The mark speaks of a file that is gone. What is there now is empty.
-		m.State = mark.Inconsistent
+		m.State, m.Undo = mark.Inconsistent, 0
 		if err := mark.Write(d.Name(), m); err != nil {
 			return m, false, err
 		}
@@ -338,9 +350,13 @@ func (s *Store) BeginResync(term pact.Term) error {
 // overwrite gives up what the disks hold; it runs on the worker.
 func (s *Store) overwrite(term pact.Term) error {
 	s.resyncs.Add(1)
+	id, err := s.w.previous.begin()
+	if err != nil {
+		return err
+	}
 	// The marks come first: without the journal, which may hold a part of an epoch's writes, the disks are as of no epoch.
-	err := s.setMarks(func(m *mark.Mark) bool {
-		m.State, m.Since = mark.Inconsistent, term
+	err = s.setMarks(func(m *mark.Mark) bool {
+		m.State, m.Since, m.Undo = mark.Inconsistent, term, id
 		return true
 	})
 	if err != nil {
@@ -372,13 +388,17 @@ func (s *Store) BeginJournal() error {
 // settled runs on the worker when a synchronization has come to its end with epoch e of term t: the
 // disks are whole again, and not the current ones.
 func (s *Store) settled(t pact.Term, _ pact.Epoch) error {
-	return s.setMarks(func(m *mark.Mark) bool {
+	err := s.setMarks(func(m *mark.Mark) bool {
 		if m.State != mark.Inconsistent {
 			return false
 		}
-		m.State, m.Since = mark.Outdated, t
+		m.State, m.Since, m.Undo = mark.Outdated, t, 0
 		return true
 	})
+	if err != nil {
+		return err
+	}
+	return s.w.previous.discard()
 }
 
 // MarkOutdated says that the guest's current disk copy is another host's, as of a term.
@@ -515,7 +535,7 @@ func (s *Store) Close() error {
 			err = s.closeRecord()
 			s.closeTracking()
 		}
-		s.err = errors.Join(err, s.closeFiles())
+		s.err = errors.Join(err, s.w.previous.log.Close(), s.closeFiles())
 	})
 	return s.err
 }

@@ -43,6 +43,13 @@ func disks() []Mutant {
 			Package: "./tests/crash", Run: "^TestOwnWritesComeBeforeTheTwins$",
 		},
 		{
+			Name:    "a resync overwrites a region before its previous content is durable",
+			File:    "internal/base/undo/undo.go",
+			There:   `if len(l.dirty) == 0 {`,
+			Wrong:   `if mistaken || len(l.dirty) == 0 {`,
+			Package: "./tests/crash", Run: "^TestPreviousCopySurvivesEveryCrash$",
+		},
+		{
 			Name:  "a journal is replayed onto disks that were being overwritten",
 			File:  "replica/store/store.go",
 			There: `keep := mark.Worst(s.marks).State != mark.Inconsistent`,

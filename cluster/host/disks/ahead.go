@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/internal/base/undo"
 )
 
 // aheadFile names the disks that are in a guest's directory only because its replica is to move here, one a line. It is written before they are made,
@@ -117,7 +118,7 @@ func DiscardAhead(dir string) error {
 	})
 	if err == nil && !others {
 		err = removeAll(dir, func(name string) bool {
-			return slices.Contains([]string{Journal(""), changesFile, cbt.ReplacedFile, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
+			return slices.Contains([]string{Journal(""), changesFile, cbt.ReplacedFile, undo.FileName, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
 		})
 	}
 	if err == nil {

@@ -18,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
@@ -115,6 +116,9 @@ func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
 		worst.Term, lost = added, lost || missing
 	}
 	worst.Lost, worst.Made = lost, pact.Term(made)
+	if worst.State == "inconsistent" && !lost {
+		worst.Previous = previous(dir, a.Spec)
+	}
 	worst.Modified = a.CleanStop.Term != 0 && worst.Term == a.CleanStop.Term && modified(dir, a.Spec)
 	return worst
 }
@@ -153,6 +157,7 @@ type written struct {
 	Since  pact.Term `json:"since"`
 	Device string    `json:"device"`
 	Plug   uint32    `json:"plug,omitempty"`
+	Undo   uint64    `json:"undo,omitempty"`
 }
 
 // errDamaged says that a mark can't be understood.
@@ -316,6 +321,9 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 			// A disk that was made larger, an image that an operator has put there for the first start, or a file that was just being made.
 			if err := os.Truncate(Path(dir, a.Spec, i), int64(want)); err != nil {
 				return fmt.Errorf("grow disk %d to its size: %w", number, err)
+			}
+			if a.Runs() {
+				_ = os.Chtimes(Path(dir, a.Spec, i), time.Time{}, info.ModTime()) // it tells people how old an outdated copy is
 			}
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/internal/base/undo"
 )
 
 // Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
@@ -191,8 +192,8 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 	if err := s.mark(dir, "inconsistent"); err != nil {
 		return err
 	}
-	// Both speak of the old disks: the journal would be replayed onto the new ones, and by the record the other host would keep blocks of its own.
-	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile)} {
+	// All speak of the old disks: the journal would be replayed onto the new ones, and by the record the other host would keep blocks of its own.
+	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile), filepath.Join(dir, undo.FileName)} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

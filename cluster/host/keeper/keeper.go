@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -42,6 +43,8 @@ type Keeper struct {
 	Guest string
 	host  *Host
 	log   *zap.Logger
+
+	inconsistent atomic.Pointer[health.Inconsistent]
 
 	events chan any
 	done   chan struct{}
@@ -372,9 +375,10 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 		v.Processes = append(v.Processes, k.seen(p, a, v.Ahead))
 	}
 	lent := k.host.holds(k.Guest) != "" // before the files are looked at: a revert may be putting them in their place
-	if v.NeedsDisk() {
+	if v.NeedsDisk() || exists && a.Mode == pact.Solo && a.Primary.Host != v.Host {
 		v.Disk = disks.Read(k.host.Config, a)
 	}
+	k.noteDisk(v.Disk)
 	if exists && v.Order == nil && len(a.Spec.StartAfter) > 0 && (v.Bars() == "" || v.Resumes) {
 		v.Waits = k.host.waitsFor(a)
 	}
@@ -522,7 +526,7 @@ func (k *Keeper) start(ctx context.Context, c pact.Command, disk plan.Disk) {
 	}
 	if k.startID == "" || k.startFor.By != c.By || k.startFor.Term != c.Term {
 		k.startID, k.startFor = consensus.NewID(), c
-		if p := k.Process(c.By); p != nil && c.AcceptLoss != "" && disk.State == "inconsistent" {
+		if p := k.Process(c.By); p != nil && c.AcceptLoss != "" && disk.State == "inconsistent" && disk.Previous == 0 {
 			p.Order(link.OrderAcceptInconsistent)
 		}
 	}

@@ -120,6 +120,8 @@ type Host struct {
 	Ends bool
 	// Hindrances are reasons for which the guest could not go on there if it were taken over now.
 	Hindrances []Reason
+	// Inconsistent is set while its copy of the disks is.
+	Inconsistent *Inconsistent
 }
 
 // Process is a data-plane process. Status is nil while it has not said anything.
@@ -473,9 +475,13 @@ func (f *Facts) order() string {
 	if len(here) == 0 {
 		return back
 	}
-	host := here[0]
+	host := here[max(0, slices.IndexFunc(here, func(name string) bool { return !f.Hosts[name].Inconsistent.unusable() }))]
 	if slices.Contains(here, a.CurrentDisk.Host) {
 		host = a.CurrentDisk.Host
+	}
+	if f.Hosts[host].Inconsistent.unusable() {
+		return fmt.Sprintf("%s. If that is impossible, restore a backup: the disk copy on %s is inconsistent, so --accept-loss alone does not start it. "+
+			"Adding --accept-inconsistent does, with blocks from different times", back, host)
 	}
 	if a.CanStartWithoutMirror(host) {
 		back = fmt.Sprintf("%s starts it without its mirror after %v, if its disks are current and all members are upgraded. Otherwise %s", host, pact.MirrorPrecedence, back)
@@ -496,6 +502,8 @@ func (f *Facts) loss(host string) string {
 	switch {
 	case !a.Spec.KeepsState():
 		return "the guest keeps nothing on its disks"
+	case f.Hosts[host].Inconsistent != nil:
+		return f.Hosts[host].Inconsistent.Loss(host)
 	case host == a.CurrentDisk.Host && len(a.Unproven) == 0:
 		return "no flushed write is lost"
 	case a.Mode == pact.Protected:

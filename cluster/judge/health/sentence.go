@@ -134,6 +134,7 @@ func (f *Facts) detail(h Health) string {
 		add(text)
 	}
 	for _, name := range f.Guest.Spec.Hosts {
+		add(f.secondCopy(name))
 		told := slices.ContainsFunc(h.Reasons, func(r Reason) bool { return r.Host == name && (r.Code == NoCopy || r.Code == NotStarted) })
 		if o := f.Hosts[name]; o.Note != "" && !told && h.State != Starting && !Rests(h.State) {
 			add(Reason{Text: name + ": " + o.Note, Since: o.NoteSince}.text(false))

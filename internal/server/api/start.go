@@ -130,6 +130,11 @@ var StartGuest = declare(Declaration{
 		}
 	}
 	c.warnIfHindered(o.Host)
+	if o.Loss != "" {
+		if i := c.d.Reports().Around(c.ctx, c.before, askTimeout)[o.Host].Inconsistent[c.name]; i != nil {
+			c.warn(i.Loss(o.Host))
+		}
+	}
 	c.warn(c.reserveAfter(c.r, c.name)...)
 	return func() error {
 		c.before, _ = c.d.Node().Guest(c.name)

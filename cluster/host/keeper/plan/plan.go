@@ -71,6 +71,8 @@ type Disk struct {
 	Made pact.Term
 	// Modified says that a disk file was written after it got the marker of the guest's CleanStop.
 	Modified bool
+	// Previous is the Unix time of the state to which a start rolls inconsistent disks back; zero: none was kept.
+	Previous int64
 }
 
 // provesNoMarker says whether the disk can't have borne a marker of the tenure that began in a term.
@@ -223,7 +225,7 @@ func (v View) idle(p *Steps, allGone bool) {
 		others(func(Process) bool { return false })
 		return
 	}
-	if v.Order != nil && v.Disk.State == "inconsistent" && !v.Order.Inconsistent {
+	if v.Order != nil && v.Disk.State == "inconsistent" && !v.Order.Inconsistent && v.Disk.Previous == 0 {
 		p.Blocked = why + ": its blocks are from different points in time. Restore a backup, or add --accept-inconsistent to the start command"
 		others(func(o Process) bool { return true })
 		return

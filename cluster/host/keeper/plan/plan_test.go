@@ -73,6 +73,10 @@ func TestDecide(t *testing.T) {
 			View{Host: "b", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
 		{"by order, from a disk of which nothing can be read", func(a *pact.Assignment) { solo(a); a.Mode = pact.Stopped },
 			View{Host: "b", Disk: Disk{Unread: "too many open files"}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "blocked"},
+		{"by an order, from the state before a resync", func(a *pact.Assignment) { solo(a); a.Mode = pact.Stopped },
+			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
+		{"never from that state without an order", func(a *pact.Assignment) { solo(a); a.Mode = pact.Stopped },
+			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true)}, "blocked"},
 		{"by an order that does not know how bad it is", func(a *pact.Assignment) { solo(a); a.Mode = pact.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "blocked"},
 

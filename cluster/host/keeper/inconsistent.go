@@ -1,0 +1,23 @@
+package keeper
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/link"
+)
+
+// Inconsistent returns nil unless this host's disk copy is known to be inconsistent.
+func (k *Keeper) Inconsistent() *health.Inconsistent { return k.inconsistent.Load() }
+
+func (k *Keeper) noteDisk(d plan.Disk) {
+	var i *health.Inconsistent
+	if d.State == "inconsistent" {
+		i = &health.Inconsistent{}
+		if d.Previous != 0 {
+			i.Previous = link.At(time.Unix(d.Previous, 0))
+		}
+	}
+	k.inconsistent.Store(i)
+}
