@@ -262,6 +262,10 @@ func (m *fakeMachine) Capture(c *vmm.Capture) error {
 		delete(m.dirty, i)
 		c.Dirty = append(c.Dirty, uint32(i))
 	}
+	c.Left = false
+	for _, dirty := range m.dirty {
+		c.Left = c.Left || dirty
+	}
 	c.Collect(m.ram.Bytes())
 	if err := m.fail; err != nil { // as late as a capture can
 		m.fail = nil
@@ -271,10 +275,6 @@ func (m *fakeMachine) Capture(c *vmm.Capture) error {
 		return err
 	}
 	m.captures++
-	c.Left = false
-	for _, dirty := range m.dirty {
-		c.Left = c.Left || dirty
-	}
 	m.largest = max(m.largest, len(c.Pages))
 	c.State = append(c.State[:0], m.state()...)
 	return nil

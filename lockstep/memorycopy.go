@@ -47,7 +47,7 @@ func (c *memoryCopy) active() bool {
 	return c != nil && c.e.core.Mirrored() && c.e.twin.live() != nil && !c.e.twin.progress.waiting
 }
 
-func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttle > 0 }
+func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttles() }
 
 func (c *memoryCopy) batchDue() bool {
 	return c.active() && c.batches.Due(c.e.cfg.Now(), c.throttles()) && c.fill.BatchReady()
@@ -59,6 +59,17 @@ func (c *memoryCopy) left() int {
 		return min(max(c.used-c.sent, 0), c.fill.PagesLeft()) + c.dirty
 	}
 	return c.fill.PagesLeft() + c.dirty
+}
+
+// count updates the number of dirty pages. The mutex is released meanwhile.
+func (c *memoryCopy) count(now time.Duration) {
+	rounds := c.rounds
+	dirty := c.e.countDirty()
+	if c.e.capturing || c.rounds != rounds { // a pause may have taken some of them
+		return
+	}
+	c.countedAt, c.dirty = now, dirty
+	c.rounds.Counted(c.sent, c.left())
 }
 
 // load gives an epoch that ends without a pause the next batch, if that is due. spoke: replies wait for the epoch.

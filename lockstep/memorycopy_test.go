@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 // narrowConn carries so many pages a second.
@@ -223,6 +224,55 @@ func TestStreamDoesNotResumeWithAHugeEpoch(t *testing.T) {
 		b.until("protected again", func() bool { s := b.status(); return s.Term > term && s.Mode == "protected" })
 		if b.r.fills != 1 {
 			t.Errorf("%d fills", b.r.fills)
+		}
+	})
+}
+
+func (b *stagedBench) throttled() bool {
+	s := b.status().Sync
+	return s != nil && s.ThrottlePercent > 0
+}
+
+// outrun has the guest write at four times the link's speed until a condition holds.
+func (b *stagedBench) outrun(t *testing.T, until func() bool) {
+	t.Helper()
+	for start := time.Now(); !until(); time.Sleep(time.Second / time.Duration(b.rate.Load())) {
+		if b.dirty(4); time.Since(start) > time.Minute {
+			t.Fatalf("after a minute: %s", b.status().Mode)
+		}
+	}
+}
+
+func TestThrottleEndsWithTheLoad(t *testing.T) {
+	whileCopying(t, 40, func(t *testing.T, b *stagedBench) {
+		b.outrun(t, b.throttled)
+		if time.Sleep(9 * time.Second); b.throttled() || b.status().Sync == nil {
+			t.Fatalf("the guest is idle: %+v", b.status().Sync)
+		}
+		if b.outrun(t, b.throttled); b.status().Sync.Round != 2 {
+			t.Errorf("the guest is busy again: %+v", b.status().Sync)
+		}
+	})
+}
+
+func TestThrottledCopyDoesNotCostTheMirror(t *testing.T) {
+	whileCopying(t, 250, func(t *testing.T, b *stagedBench) {
+		b.h.commit(pact.Command{Kind: pact.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
+		b.outrun(t, b.throttled)
+		b.outrun(t, func() bool { return !b.throttled() })
+		time.Sleep(time.Second)
+		if s := b.status(); s.Mode != link.ModeMirrored || s.Fact(link.FactFallback) == nil {
+			t.Errorf("%s: %s", s.Mode, s.Detail)
+		}
+		time.Sleep(restMin)
+	})
+}
+
+func TestBusyGuestShowsProgress(t *testing.T) {
+	whileCopying(t, 100, func(t *testing.T, b *stagedBench) {
+		b.outrun(t, b.throttled)
+		if s := b.status(); 3*s.SyncDone < s.SyncTotal {
+			t.Errorf("%d of %d bytes after the first round", s.SyncDone, s.SyncTotal)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func (t *twin) sampleProgress(now time.Duration) progressSample {
 	s := progressSample{at: now, wire: t.e.stats.wireBytes}
 	if c := t.e.memory.copy; c != nil {
 		s.done, s.left = uint64(c.sent)*checkpoint.PageSize, uint64(c.left())*checkpoint.PageSize
-		s.total = max(uint64(c.used)*checkpoint.PageSize, s.left, checkpoint.PageSize)
+		s.total = max(s.done+s.left, checkpoint.PageSize)
 		return s
 	}
 	s.total, s.done = t.progress.source.Progress()

@@ -84,7 +84,7 @@ func (e *Engine) measure() (again time.Duration) {
 	case !e.memory.complete():
 		e.epochs.Measured(e.epochFacts(), 0, now)
 		if c != nil && now-c.countedAt >= progressEvery {
-			c.countedAt, c.dirty = now, e.countDirty()
+			c.count(now)
 		}
 	case !e.epochs.Standing() && !e.capturing:
 		if dirty := e.countDirty(); e.core.Captured() == epoch {

@@ -49,7 +49,7 @@ func (s *slowness) meet(host string) {
 // bear takes over what the guest's operator has said of a slow replica last.
 func (s *slowness) bear(spec pact.Spec) {
 	s.limit = time.Duration(spec.DropReplicaMS) * time.Millisecond
-	if s.mirrorAfter = time.Duration(spec.MirrorAfterMS) * time.Millisecond; s.mirrorAfter == 0 {
+	if s.mirrorAfter = time.Duration(spec.MirrorAfterMS) * time.Millisecond; s.mirrorAfter == 0 && s.limit == 0 {
 		s.mirrorUntil = 0
 	}
 }
@@ -109,6 +109,10 @@ func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 		t.slow.waited = 0
 	}
 	if t.slow.limit == 0 || waited < t.slow.limit {
+		return false
+	}
+	if throttled && !waits { // giving up the memory copy is enough
+		t.slow.mirrorUntil = t.slow.backOff(now)
 		return false
 	}
 	why := fmt.Sprintf("the replica can't keep up: the guest has waited for it for %v", waited.Round(time.Second))

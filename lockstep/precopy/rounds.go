@@ -13,6 +13,8 @@ const (
 	minShare = 0.01
 	// maxMisses rounds may look like the last one, and not be, before the guest is throttled anyway.
 	maxMisses = 3
+	// calmCounts in a row suspend the throttle. Each relapse doubles that, so the copy of a guest that writes in bursts converges too.
+	calmCounts = 5
 
 	period  = 30 * time.Millisecond
 	maxStop = 200 * time.Millisecond
@@ -34,6 +36,37 @@ type Rounds struct {
 
 	size, left int // pages of this round, and those that are still to be taken from the dirty log
 	misses     int
+
+	sent, backlog  int // pages, as of the last count
+	calm, relapses int
+}
+
+// Throttles reports that Throttle applies. A round can last far longer than the load that caused it.
+func (r *Rounds) Throttles() bool { return r.Throttle > 0 && r.calm < calmCounts<<r.relapses }
+
+// Counted takes, about once a second, the pages that were sent so far and those that the replica lacks. The guest is calm if the copy would
+// converge with it at full speed.
+func (r *Rounds) Counted(sent, backlog int) {
+	carried := sent - r.sent
+	if carried == 0 {
+		return
+	}
+	written := float64(backlog - r.backlog + carried)
+	if r.sent, r.backlog = sent, backlog; r.Throttles() {
+		written /= 1 - r.Throttle
+	}
+	if written <= shrinkTo*float64(carried) {
+		r.calm++
+	} else {
+		r.busy()
+	}
+}
+
+func (r *Rounds) busy() {
+	if r.Throttle > 0 && !r.Throttles() {
+		r.relapses++
+	}
+	r.calm = 0
 }
 
 // Over reports that the round has taken all its pages from the dirty log.
@@ -59,6 +92,7 @@ func (r *Rounds) Next(sent, dirty int, l Limits) {
 	case dirty <= r.Final && r.misses < maxMisses:
 		r.misses++
 	default:
+		r.busy()
 		ratio := min(max(float64(dirty)/float64(max(before, 1)), 0.5), 1)
 		r.Throttle = min(1-(1-r.Throttle)*shrinkTo/ratio, 1-minShare)
 	}
