@@ -279,6 +279,8 @@ type DeleteRequest struct {
 
 // SwitchoverRequest exchanges the roles: POST /api/v1/guests/{name}/switchover.
 type SwitchoverRequest struct {
+	// Restart shuts the guest down and boots it on the replica's host, instead of copying its memory.
+	Restart bool `json:"restart,omitempty"`
 	// Drill says that it is a test of the plan for the loss of a host, and which one. Evidence lists it as such.
 	Drill    string `json:"drill,omitempty"`
 	Operator string `json:"operator,omitempty"`

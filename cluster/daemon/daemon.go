@@ -283,7 +283,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		Quarantine: d.quarantine, Twins: d.twins,
 	})
 	d.evacuation = evacuation.New(evacuation.Parts{
-		Config: d.cfg, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Quarantine: d.quarantine,
+		Config: d.cfg, Operators: d.operators, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Quarantine: d.quarantine,
 		Ask: func(ctx context.Context, host string) (HostInfo, error) { return d.reports.Of(ctx, host, pollTimeout) },
 	})
 	d.preflight = preflight.New(preflight.Parts{

@@ -64,7 +64,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
-	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Library = library.New(library.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, FileSystems: d.monitor.FileSystems, Changed: d.keepers.ImageChanged,
 	})

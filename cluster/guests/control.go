@@ -11,7 +11,6 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/judge"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -198,18 +197,6 @@ func (c *Control) CheckSwitchover(ctx context.Context, name string) (pact.Assign
 		return a, fmt.Errorf("%w: the guest stays where it is: %s", refusal.ErrUnreachable, why)
 	}
 	return a, fmt.Errorf("%w: the guest stays where it is: %s", refusal.ErrRefused, why)
-}
-
-// Switchover orders the exchange of roles; it does not wait for it. If it is a test, drill has the operator's words for it.
-func (c *Control) Switchover(ctx context.Context, name, operator, drill string) error {
-	a, err := c.CheckSwitchover(ctx, name)
-	if err != nil {
-		return err
-	}
-	if err := c.p.Log.Record(ctx, operator, name, "switchover", evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: drill, Mirrored: a.MayMirror()}.Detail()); err != nil {
-		return err
-	}
-	return c.p.give(ctx, a.Primary.Host, orders.Order{Kind: orders.Switchover, Guest: name, Operator: operator})
 }
 
 // CheckProtect says why a guest can't get a replica.

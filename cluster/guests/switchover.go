@@ -4,36 +4,89 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
+	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/evidence"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/internal/base/origin"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
 const (
 	// copyPoll is how often a host is asked whether it is still copying memory for a switchover.
 	copyPoll = time.Second
+	taskPoll = 200 * time.Millisecond
+	// taskLevel is the first at which a host runs a switchover as a task.
+	taskLevel = 5
 	// remirrorTime limits the wait for a guest to return to mirror mode after a switchover.
 	remirrorTime = 3 * time.Second
 )
 
-// Why a switchover will not complete.
-var (
-	ErrSwitchoverAborted = errors.New("the replica was lost before it took over")
-	ErrRestarted         = errors.New("the guest failed over before its memory was copied, and restarts on its mirror")
-)
+// SwitchoverOptions go with Switchover.
+type SwitchoverOptions struct {
+	Operator string
+	Drill    string // the operator's words for a test
+	Restart  bool   // shut the guest down and boot it on the replica's host
+	Task     string // the ID for its task; empty: a new one
+}
+
+// Switching is a switchover that has been ordered.
+type Switching struct {
+	Before pact.Assignment
+	Task   string // on the primary's host; empty: it runs none
+}
+
+func (c *Control) runsTasks(host string) bool {
+	m, _ := c.p.Node.Member(host)
+	return m.Level >= taskLevel
+}
+
+// CheckRestart says why a switchover can't restart the guest.
+func (c *Control) CheckRestart(a pact.Assignment) error {
+	if !c.runsTasks(a.Primary.Host) { // until level 5
+		return fmt.Errorf("%w: %s runs an earlier version, which only moves guests live: upgrade it first", refusal.ErrRefused, a.Primary.Host)
+	}
+	return nil
+}
+
+// Switchover orders the exchange of roles; it does not wait for it.
+func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptions) (Switching, error) {
+	a, err := c.CheckSwitchover(ctx, name)
+	s := Switching{Before: a}
+	detail := evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: o.Drill, Mirrored: a.MayMirror()}.Detail()
+	if err == nil && o.Restart {
+		detail["restart"], err = true, c.CheckRestart(a)
+	}
+	if err == nil {
+		err = c.p.Log.Record(ctx, o.Operator, name, "switchover", detail)
+	}
+	if err != nil {
+		return s, err
+	}
+	if (o.Restart || a.MayMirror()) && c.runsTasks(a.Primary.Host) {
+		s.Task = cmp.Or(o.Task, origin.NewOrder())
+	}
+	return s, c.p.give(ctx, a.Primary.Host, orders.Order{Kind: orders.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
+}
 
 // Switched compares a guest with its assignment before a switchover. An error says that the switchover has failed.
 func Switched(before, a pact.Assignment) (bool, error) {
 	switch {
 	case a.Restarted > before.Tenure:
-		return false, ErrRestarted
+		return false, evacuation.ErrRestarted
 	case a.Tenure > before.Tenure:
 		return true, nil
 	case a.Desired == pact.DesiredRunning && a.RoleChanges() > before.RoleChanges():
-		return false, ErrSwitchoverAborted
+		return false, evacuation.ErrReplicaLost
 	}
 	return false, nil
 }
@@ -64,8 +117,62 @@ func (c *Control) SwitchoverClock(ctx context.Context, host, guest string) func(
 	}
 }
 
-// AwaitMirrorSwitchover waits for the switchover of a guest that may be mirrored. limit applies to its SwitchoverClock.
-func (c *Control) AwaitMirrorSwitchover(ctx context.Context, before pact.Assignment, limit time.Duration) (failed error) {
+// AwaitMirrorSwitchover waits for the switchover of a guest that may be mirrored. limit applies to the time in which nothing is known to advance.
+func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit time.Duration) error {
+	await := c.awaitTask
+	if s.Task == "" { // until level 5
+		await = c.awaitProcess
+	}
+	if err := await(ctx, s, limit); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, remirrorTime)
+	defer cancel()
+	// The guest has moved even if this times out.
+	_ = c.Await(ctx, s.Before.Guest, func(a pact.Assignment) bool {
+		return a.Tenure > s.Before.Tenure && (!a.FaultTolerant() || a.Spec.Mode != pact.Mirror)
+	})
+	return nil
+}
+
+// awaitTask returns the outcome of the host's task, or that of the assignment once the host no longer reports one.
+func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duration) error {
+	host, step := s.Before.Primary.Host, "it has not begun"
+	for heard := time.Now(); time.Since(heard) < limit && throttle.Sleep(ctx, taskPoll); {
+		info, silent := c.p.Reports.Of(ctx, host, peers.AnswerTime)
+		if i := slices.IndexFunc(info.Tasks, func(t hostinfo.Task) bool { return t.ID == s.Task && t.Lane != "" }); i >= 0 {
+			switch t := info.Tasks[i]; t.Outcome {
+			case "":
+				heard, step = time.Now(), t.Detail
+				continue
+			case operators.Done:
+				return nil
+			case operators.Stopped:
+				return fmt.Errorf("the switchover was stopped (%s)", t.Detail)
+			case operators.Unknown:
+				return fmt.Errorf("%w: the guest still runs on %s", refusal.ErrTimeout, host)
+			default:
+				return errors.New(t.Detail)
+			}
+		}
+		a, _ := c.p.Node.Guest(s.Before.Guest)
+		switch done, err := Switched(s.Before, a); {
+		case done || a.HandedOver > s.Before.Tenure:
+			return nil
+		case err != nil:
+			return err
+		case silent == nil:
+			return fmt.Errorf("the daemon of %s has restarted, which ends the switchover: run the command again", host)
+		case ctx.Err() == nil:
+			step = host + " is not responding"
+		}
+	}
+	return fmt.Errorf("%w: the switchover is not complete: %s", refusal.ErrTimeout, step)
+}
+
+// awaitProcess follows a switchover that the guest's process runs by itself.
+func (c *Control) awaitProcess(ctx context.Context, s Switching, limit time.Duration) (failed error) {
+	before := s.Before
 	ctx, timeOut := context.WithCancel(ctx)
 	defer timeOut()
 	elapsed := c.SwitchoverClock(ctx, before.Primary.Host, before.Guest)
@@ -73,18 +180,11 @@ func (c *Control) AwaitMirrorSwitchover(ctx context.Context, before pact.Assignm
 		switch done, failed = Switched(before, a); {
 		case done || failed != nil:
 		case !a.Runs():
-			failed = errors.New("the guest stopped before its switchover")
+			failed = evacuation.ErrStopped
 		case elapsed() > limit:
 			timeOut()
 		}
 		return done || failed != nil
 	})
-	if err != nil || failed != nil {
-		return cmp.Or(err, failed)
-	}
-	ctx, cancel := context.WithTimeout(ctx, remirrorTime)
-	defer cancel()
-	// The guest has moved even if this times out.
-	_ = c.Await(ctx, before.Guest, func(a pact.Assignment) bool { return !a.FaultTolerant() || a.Spec.Mode != pact.Mirror })
-	return nil
+	return cmp.Or(err, failed)
 }

@@ -17,6 +17,9 @@ type Task struct {
 	Ended   time.Time `json:"ended,omitzero"`
 	Outcome string    `json:"outcome,omitempty"`
 	Detail  string    `json:"detail,omitempty"` // its step, or the reason for its outcome
+	// Cancellable says that this member stops it by its ID. Committed says why it does not, or no longer.
+	Cancellable bool   `json:"cancellable,omitempty"`
+	Committed   string `json:"committed,omitempty"`
 	// StopOrder is the order_id of the command that cancelled it.
 	StopOrder string `json:"stop_order,omitempty"`
 }

@@ -202,12 +202,12 @@ func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string)
 func (m *Members) uncopied(ctx context.Context, guest string) string {
 	for filled := time.Now(); ; {
 		a, exists := m.p.Node.Guest(guest)
-		if !exists || a.Mode == pact.Protected || a.Desired != pact.DesiredRunning {
+		if !exists || a.Mode == pact.Protected && !a.AwaitsMemory() || a.Desired != pact.DesiredRunning {
 			return ""
 		}
 		m.p.Reports.Around(ctx, a, peers.AnswerTime)
 		h := m.p.Reports.Health(a)
-		if h.State == health.Syncing {
+		if h.State == health.Syncing || h.Copy != nil {
 			filled = time.Now()
 		}
 		if time.Since(filled) > fillBegins || !throttle.Sleep(ctx, copiedEvery) {
@@ -224,12 +224,12 @@ func (m *Members) carryOut(ctx context.Context, move Move, old, operator string)
 		return err
 	}
 	if move.switchover {
-		before, _ := m.p.Node.Guest(move.Guest)
-		if err := m.p.Control.Switchover(ctx, move.Guest, operator, ""); err != nil {
+		s, err := m.p.Control.Switchover(ctx, move.Guest, guests.SwitchoverOptions{Operator: operator})
+		if err != nil {
 			return err
 		}
-		if before.MayMirror() {
-			if err := m.p.Control.AwaitMirrorSwitchover(ctx, before, switchoverTime); err != nil {
+		if s.Before.MayMirror() {
+			if err := m.p.Control.AwaitMirrorSwitchover(ctx, s, switchoverTime); err != nil {
 				return err
 			}
 		}

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -14,7 +15,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/judge/switchover"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
@@ -34,26 +37,55 @@ type Relief struct {
 	Reports    *peers.Reports
 	Evacuation *evacuation.Evacuation
 	Quarantine *quarantine.Quarantine
+
+	tasks map[relieved]*evacuation.Switchover
+}
+
+// relieved identifies a task. An outage gets one of its own, because it has a deadline.
+type relieved struct {
+	guest  string
+	outage bool
+}
+
+// busy reports that a move is in progress, or that a user has cancelled it since the host was last well.
+func (r *Relief) busy(m diagnosis.Move) bool {
+	s := r.tasks[relieved{m.Guest.Guest, m.Outage}]
+	if s == nil {
+		return false
+	}
+	over, err := s.Result()
+	return !over || errors.Is(err, evacuation.ErrCancelled)
+}
+
+func (r *Relief) forgetEnded() {
+	for key, s := range r.tasks {
+		if over, _ := s.Result(); over {
+			delete(r.tasks, key)
+		}
+	}
 }
 
 // Run looks after the guests that run here until ctx ends.
 func (r *Relief) Run(ctx context.Context) {
-	var decided diagnosis.Relief
+	decided := diagnosis.Relief{Busy: r.busy}
+	r.tasks = map[relieved]*evacuation.Switchover{}
 	maintained := false
 	for throttle.Sleep(ctx, reliefEvery) {
 		if _, is := r.Quarantine.Maintenance(r.Host); is != maintained {
-			maintained, decided = is, diagnosis.Relief{} // an operator's order does not wait for pauses that were made before it
+			r.forgetEnded()
+			maintained, decided = is, diagnosis.Relief{Busy: r.busy} // an operator's order does not wait for pauses that were made before it
 		}
 		if !r.Node.Current() || r.Evacuation.Begun() || len(r.Keepers.Processes()) == 0 {
 			continue
 		}
 		here := r.condition(r.Reports.Own())
 		if here.Well() {
+			r.forgetEnded()
 			continue
 		}
 		guests := movable(r.Node.Guests(), r.Host)
 		for _, m := range decided.Plan(fencing.Boot(), guests, here, r.conditions(ctx, guests)) {
-			if err := r.move(ctx, m); err != nil {
+			if err := r.move(ctx, m, here); err != nil {
 				r.Log.Error("can't evacuate a guest to its replica's host", zap.String("guest", m.Guest.Guest), zap.Error(err))
 			}
 		}
@@ -97,10 +129,11 @@ func (r *Relief) conditions(ctx context.Context, guests []pact.Assignment) map[s
 	return all
 }
 
-func (r *Relief) move(ctx context.Context, m diagnosis.Move) error {
+func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Condition) error {
 	a := m.Guest
-	if r.Keepers.Keeper(a.Guest).PreparesSwitchover() {
-		return nil
+	request := evacuation.Request{Why: m.Why, Purpose: judge.Relief, Check: r.recheck(m, m.Why == here.Slow[a.Guest])}
+	if m.Outage {
+		request.Budget, request.Fallback = switchover.Outage(a.Spec), true
 	}
 	r.Log.Warn("evacuating a guest to its replica's host", zap.String("guest", a.Guest), zap.String("to", a.Replica.Host), zap.String("reason", m.Why))
 	kind, detail := audit.Fault, map[string]any{"what": "the guest is better off on its replica's host", "to": a.Replica.Host, "reason": m.Why}
@@ -109,11 +142,33 @@ func (r *Relief) move(ctx context.Context, m diagnosis.Move) error {
 	}
 	if work, is := r.Quarantine.Maintenance(r.Host); is && m.Why == work.Text() {
 		kind = audit.RoleChange // nothing is broken
+		request.Why, _ = work.Words()
+		request.Unstoppable = r.Host + " is in maintenance; ending that cancels the switchover"
 	}
 	if err := r.Events.Record(ctx, audit.Event{Kind: kind, Guest: a.Guest, Term: uint64(a.Term), Actor: "daemon", Detail: detail}); err != nil {
 		return fmt.Errorf("the event log can't be written: %w", err)
 	}
-	return r.Keepers.Keeper(a.Guest).Switchover(ctx)
+	if place := r.Quarantine.Place(a, a.Replica.Host); here.Emptied != "" && place.Bars(judge.Relief) != "" {
+		request.Purpose = judge.Departure
+	}
+	s, err := r.Evacuation.SwitchOver(ctx, a.Guest, request)
+	if s != nil {
+		r.tasks[relieved{a.Guest, m.Outage}] = s
+	}
+	return err
+}
+
+// recheck returns the check that a guest is still better off on its replica's host. Reports of a slow host come and go.
+func (r *Relief) recheck(m diagnosis.Move, slow bool) func(pact.Assignment, peers.HostInfo) error {
+	return func(a pact.Assignment, target peers.HostInfo) error {
+		switch now := diagnosis.Judge(a, r.condition(r.Reports.Own()), r.condition(target)); {
+		case now.Why != "" && (now.Outage || !m.Outage):
+			return nil
+		case slow:
+			return fmt.Errorf("%w: %s is no longer slower than %s", evacuation.ErrUnsure, r.Host, a.Replica.Host)
+		}
+		return fmt.Errorf("%w: the reason to move to %s no longer holds", operators.ErrWithdrawn, a.Replica.Host)
+	}
 }
 
 // condition is a host's. One in maintenance is left by all guests, and gets none.

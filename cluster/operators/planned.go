@@ -46,7 +46,7 @@ func outcomeOf(err error, good string) (outcome, reason string) {
 	switch outcome = Failed; {
 	case err == nil:
 		return good, ""
-	case errors.Is(err, ErrSuperseded):
+	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrWithdrawn):
 		outcome = Stopped
 	case errors.Is(err, consensus.ErrUnknown), errors.Is(err, refusal.ErrTimeout): // it may be committed, or is
 		outcome = Unknown

@@ -28,6 +28,9 @@ const (
 // ErrSuperseded ends a task as Stopped.
 var ErrSuperseded = errors.New("superseded by a later command")
 
+// ErrWithdrawn does so too, for a task whose reason has ended.
+var ErrWithdrawn = errors.New("withdrawn")
+
 // Task is work that this member runs. It exists only in memory, so a crash leaves nothing to clear.
 type Task struct {
 	log *Log
@@ -39,10 +42,10 @@ type Task struct {
 	stoppedBy string
 }
 
-// Start begins a task with the Lane, What, Guest and Name of spec. It takes the ID of the order in ctx, if there is one.
+// Start begins a task with the Lane, What, Guest and Name of spec. Without an ID, it takes that of the order in ctx, if there is one.
 func (l *Log) Start(ctx context.Context, spec hostinfo.Task) *Task {
 	spec.Order, spec.Began = origin.Of(ctx).Order, time.Now()
-	spec.ID = cmp.Or(spec.Order, origin.NewOrder())
+	spec.ID = cmp.Or(spec.ID, spec.Order, origin.NewOrder())
 	t := &Task{log: l, report: spec}
 	l.tasks.Store(t, nil)
 	return t
@@ -52,7 +55,14 @@ func (l *Log) Start(ctx context.Context, spec hostinfo.Task) *Task {
 func (t *Task) Cancellable(cancel func(error), roles ...access.Role) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.cancel, t.roles = cancel, roles
+	t.cancel, t.roles, t.report.Cancellable = cancel, roles, true
+}
+
+// Commit ends the time in which the task can be stopped. why is for users who try.
+func (t *Task) Commit(why string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cancel, t.report.Cancellable, t.report.Committed = nil, false, why
 }
 
 // Progress reports how far the task is. Without a detail, the numbers count guests.

@@ -54,6 +54,9 @@ func (a Assignment) ReportedMode() Mode {
 // Degraded reports that the guest is only mirrored although it is configured to be fault tolerant.
 func (a Assignment) Degraded() bool { return a.Mirrored && a.Spec.Mode != Mirror }
 
+// AwaitsMemory reports that the guest is Degraded, and that its settings do not let it stay so.
+func (a Assignment) AwaitsMemory() bool { return a.Degraded() && a.Spec.MirrorAfterMS == 0 }
+
 // MayMirror reports that the guest is mirrored, or can become so at any moment.
 func (a Assignment) MayMirror() bool {
 	return a.Mirrored || a.Spec.Mode == Mirror || a.Spec.MirrorAfterMS != 0

@@ -176,7 +176,7 @@ func (s *State) keptOut(cmd Command) string {
 // next: its replica has taken over, or it has given the guest away. "": the change had another reason.
 func LostBy(was, is Assignment) string {
 	if was.Guest == is.Guest && was.Created == is.Created && was.Mode == Protected && is.Mode == Solo &&
-		is.Primary == was.Replica && is.Tenure == is.Term && is.Term == was.Term+1 {
+		is.Primary == was.Replica && is.Tenure == is.Term && is.Term == was.Term+1 && is.HandedOver != is.Term {
 		return was.Primary.Host
 	}
 	return ""

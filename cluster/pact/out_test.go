@@ -168,7 +168,9 @@ func TestLostBy(t *testing.T) {
 		{Command{Kind: Mark, By: b2}, ""},
 		{Command{Kind: Protect, By: b2, Other: a2, Epoch: 3}, ""},
 		{Command{Kind: GoSolo, By: b2}, ""},
-		{Command{Kind: Stop, By: b2}, ""},
+		{Command{Kind: Protect, By: b2, Other: a2, Epoch: 3, Mirrored: true}, ""},
+		{Command{Kind: Surrender, By: b2, Planned: true}, ""},
+		{Command{Kind: Stop, By: a2}, ""},
 	} {
 		is := w.must(step.cmd)
 		if got := LostBy(was, is); got != step.lost {

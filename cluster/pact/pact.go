@@ -56,6 +56,8 @@ type Assignment struct {
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Restarted is the term of the last such failover.
 	Restarted Term `json:"restarted,omitempty" level:"4"`
+	// HandedOver is the term of the last planned one, for which the guest was shut down.
+	HandedOver Term `json:"handed_over,omitempty" level:"5"`
 	// ModeChanges counts the terms that DropMemory and ProtectMemory have begun.
 	ModeChanges Term `json:"mode_changes,omitempty" level:"4"`
 	// Base is the oldest epoch from which the replica may promote, in the numbering of BaseTerm. Protect sets it to the
@@ -355,6 +357,8 @@ type Command struct {
 	RestartDelayMS uint32 `json:"restart_delay_ms,omitempty" level:"5"`
 	// WithoutMirror, with Start, says that the mirror has had its time to take over. See CanStartWithoutMirror.
 	WithoutMirror bool `json:"without_mirror,omitempty" level:"5"`
+	// Planned, with Surrender, says that the guest was shut down to restart on its mirror. Its host has not failed.
+	Planned bool `json:"planned,omitempty" level:"5"`
 	// Mirrored, with Protect, says that the replica holds only the disks.
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Mode, with SetMode, is the Spec's from now on.

@@ -83,7 +83,9 @@ func surrender(a *Assignment, cmd Command) string {
 	if a.IsGone(a.Replica) {
 		return fmt.Sprintf("the replica %v is gone, nobody could go on", a.Replica)
 	}
-	failOver(a)
+	if failOver(a); cmd.Planned {
+		a.HandedOver = a.Tenure
+	}
 	return ""
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/switchover"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -57,6 +58,8 @@ type HostInfo struct {
 	Leaving    bool                   `json:"leaving,omitempty"` // it gives its guests away, and ends
 	// Ending says that the machine shuts down, and that guests which can't go elsewhere end with it.
 	Ending bool `json:"ending,omitempty"`
+	// AtShutdown is what a shutdown would do with the mirrored guests that run there.
+	AtShutdown map[string]switchover.Forecast `json:"at_shutdown,omitempty"`
 	// OldCopies are the directories of copies that guests with other hosts have left, by guest.
 	OldCopies map[string]string `json:"old_copies,omitempty"`
 	// Snapshots are those that it keeps, and DiskJobs its restores, clones and snapshots that are under way or have ended lately.

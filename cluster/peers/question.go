@@ -44,7 +44,7 @@ func (h HostInfo) about(guests []string) HostInfo {
 	h.Inconsistent = only(h.Inconsistent, guests)
 	h.OldCopies, h.Cards = only(h.OldCopies, guests), only(h.Cards, guests)
 	h.Found, h.Fencing, h.Certificate, h.AlarmsSince, h.FileSystems = nil, nil, nil, nil, nil
-	h.Tasks = nil
+	h.Tasks, h.AtShutdown = nil, nil
 	h.Offer, h.Placing = nil, nil
 	h.Part = &Part{}
 	return h

@@ -96,7 +96,7 @@ func (p *Picture) Readiness(all []alarms.Alarm) readiness.Cluster {
 	}
 	for i := range p.Guests {
 		g := &p.Guests[i]
-		f.Guests = append(f.Guests, readiness.GuestFacts{Guest: g.Assignment, Health: g.Health, Filling: g.filling(p.Now)})
+		f.Guests = append(f.Guests, readiness.GuestFacts{Guest: g.Assignment, Health: g.Health, Filling: g.filling(p.Now), AtShutdown: p.Hosts[g.Primary.Host].AtShutdown[g.Guest]})
 	}
 	return readiness.Judge(f)
 }

@@ -103,7 +103,7 @@ func (m *memory) follow(pic *picture.Picture, pool *placement.Pool, patience tim
 		if is != was {
 			is.since = pic.Now
 		}
-		if is.mode != was.mode || is.hosts != was.hosts || pic.Guests[i].Health.PreparesSwitchover() {
+		if is.mode != was.mode || is.hosts != was.hosts || pic.Guests[i].Health.PreparesSwitchover() || a.AwaitsMemory() {
 			m.stirred = pic.Now
 		}
 		if is.coming != "" && g.Coming == placement.None {

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/judge/placement"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -118,7 +119,7 @@ func (s *Placer) carryOut(ctx context.Context, step placement.Step, a pact.Assig
 	}
 	switch step.Do {
 	case placement.Switch:
-		if err := s.p.Control.Switchover(ctx, a.Guest, Actor, ""); err != nil {
+		if _, err := s.p.Control.Switchover(ctx, a.Guest, guests.SwitchoverOptions{Operator: Actor}); err != nil {
 			return err
 		}
 		// A memory copy may outlast the placement lock. Balancing pauses until it is over: see memory.follow.

@@ -204,8 +204,10 @@ func (p *program) guestDeleteCommand() *cobra.Command {
 func (p *program) guestSwitchoverCommand() *cobra.Command {
 	var o order
 	var drill string
+	var restart bool
 	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest keeps its replica
-throughout. The memory of a mirrored guest is copied first; the default timeout does not count that time.
+throughout. The memory of a mirrored guest is copied first; the default timeout does not count that time, and
+"pollux tasks stop" cancels it. --restart skips the copy: the guest shuts down cleanly and boots on the other host.
 
 If HOST is specified, it must hold the replica. Nothing happens if the guest already runs there.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
@@ -222,9 +224,10 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 				}
 			}
 			defer p.showMemoryCopy(ctx, cmd.ErrOrStderr(), name)()
-			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Drill: drill, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Restart: restart, Drill: drill, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		})
 	cmd.Use = "switchover NAME [HOST]"
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut the guest down and boot it on the replica's host, instead of moving it live")
 	cmd.Flags().StringVar(&drill, "drill", "", `record the switchover as a test with this description, for "pollux evidence"`)
 	return cmd
 }

@@ -19,7 +19,8 @@ func (p *program) hostShutdownCommand() *cobra.Command {
 		Use:   "host-shutdown",
 		Short: "Move or stop this host's guests before power-off",
 		Long: `Protected guests are switched over to their replicas. The others are shut down and restart when the host returns. The
-command waits until no guest is left.
+command waits until no guest is left. A mirrored guest whose memory can't be copied in time shuts down and restarts on
+its mirror; --dry-run shows which guests that concerns.
 
 Under systemd this happens automatically. With another init system, run the command before stopping the daemon during a
 halt or reboot. If you do not power off the host after all, restart the daemon.`,

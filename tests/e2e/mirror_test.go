@@ -147,6 +147,8 @@ func TestMirrorInTrouble(t *testing.T) {
 		"link": (*mirrored).losesLink, "memory error": (*mirrored).losesPage, "hot plug": (*mirrored).plugs, "suspend": (*mirrored).suspends,
 		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves, "switch": (*mirrored).losesSwitch,
 		"stall": (*mirrored).stalls, "blackout": (*mirrored).blacksOut,
+		"withdrawn switchover": (*mirrored).withdrawsSwitchovers, "restart": (*mirrored).restartsOnRequest,
+		"host shutdown": (*mirrored).leavesAHostThatShutsDown, "guest network": (*mirrored).losesGuestNetwork,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "memory error" {
@@ -258,12 +260,14 @@ func (m *mirrored) dirty(rate int) {
 }
 
 // limitLink limits replication to a host with a token bucket. Not every kernel has the emulator that Impair needs.
-func (m *mirrored) limitLink(host, rate string) (lift func()) {
+func (m *mirrored) limitLink(host, rate string) (lift func()) { return m.shapeLink(host, rate, "1m") }
+
+func (m *mirrored) shapeLink(host, rate, queue string) (lift func()) {
 	port, err := m.Node(host).Port(testbed.Replication)
 	m.must(err)
 	cable, err := net.InterfaceByIndex(port)
 	m.must(err)
-	run(m.t, "", "tc", "qdisc", "replace", "dev", cable.Name, "root", "tbf", "rate", rate, "burst", "128k", "limit", "1m").done(m.t)
+	run(m.t, "", "tc", "qdisc", "replace", "dev", cable.Name, "root", "tbf", "rate", rate, "burst", "128k", "limit", queue).done(m.t)
 	return func() { run(m.t, "", "tc", "qdisc", "del", "dev", cable.Name, "root") } // the cable goes with a host that is off
 }
 

@@ -4,11 +4,11 @@
 //
 //	the end of the daemon         -> Leave
 //	the API's host-shutdown       -> ShutDown
-//	whoever switches a guest over -> Bars: can the replica's host take it?
+//	whoever switches a guest over -> Bars: can the replica's host take it? Then SwitchOver
 //
 // Invariants. A guest goes to its replica by a switchover, so it is protected all the way. A guest that can't go stays when only the daemon
 // ends. When the machine ends, the replica of one that is slow to go takes over; one without a replica shuts down as if its power button was
-// pressed, and stays wanted.
+// pressed, and stays wanted. A mirrored guest is never killed: it shuts down, and restarts on its mirror.
 package evacuation
 
 import (
@@ -27,7 +27,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/power"
 	"github.com/pollux-ha/pollux/cluster/judge"
+	"github.com/pollux-ha/pollux/cluster/judge/switchover"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -49,6 +51,7 @@ type Parts struct {
 	Role       pki.Role // the daemon's own
 	Log        *zap.Logger
 	Records    *records.Recorder
+	Operators  *operators.Log
 	Tasks      *tasks.Group
 	Node       *consensus.Node
 	Keepers    *keeper.Host
@@ -67,6 +70,8 @@ type Evacuation struct {
 	done  chan struct{}
 	mu    sync.Mutex
 	fates map[string]string // what has become of the guests since ShutDown, for people
+
+	switchovers []*Switchover // in progress
 }
 
 // New makes an evacuation that has not begun.
@@ -96,6 +101,7 @@ func (e *Evacuation) Leave() {
 		return
 	}
 	e.giveAll(ctx)
+	e.withdrawAll()
 }
 
 // giveAll gives all guests away that can go, if the configuration says so.
@@ -129,6 +135,9 @@ func (e *Evacuation) giveAway(ctx context.Context, a pact.Assignment) error {
 		if why := e.Bars(ctx, a, e.purpose()); why != "" {
 			return errors.New(why)
 		}
+		if a.Mirrored || a.Spec.Mode == pact.Mirror {
+			return e.giveMirrored(ctx, a)
+		}
 		if err := e.p.Keepers.Keeper(a.Guest).Switchover(ctx); err != nil {
 			e.p.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
 		}
@@ -136,7 +145,6 @@ func (e *Evacuation) giveAway(ctx context.Context, a pact.Assignment) error {
 			is, exists := e.p.Node.Guest(a.Guest)
 			if !exists || !is.Runs() || is.Primary.Host != e.p.Config.Name {
 				e.settle(ctx, a.Primary)
-				e.awaitMirror(ctx, a.Guest)
 				return nil
 			}
 			if !throttle.Sleep(ctx, look) {
@@ -145,6 +153,22 @@ func (e *Evacuation) giveAway(ctx context.Context, a pact.Assignment) error {
 			a = is
 		}
 	}
+}
+
+// giveMirrored moves a mirrored guest live, if its memory is copied by the deadline of ctx.
+func (e *Evacuation) giveMirrored(ctx context.Context, a pact.Assignment) error {
+	err := errTooSlow
+	if deadline, _ := ctx.Deadline(); !e.Forecasts()[a.Guest].Restarts() {
+		err = e.await(ctx, a.Guest, Request{Budget: switchover.Within(time.Until(deadline))})
+	}
+	if err != nil && !errors.Is(err, ErrRestarted) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), 2*switchAgain)
+	defer cancel()
+	e.settle(ctx, a.Primary)
+	e.awaitMirror(ctx, a.Guest)
+	return nil
 }
 
 // purpose is what guests go to other hosts for.
@@ -169,8 +193,12 @@ func (e *Evacuation) Bars(ctx context.Context, a pact.Assignment, purpose judge.
 
 // Place is what is known of a host as the place of a guest, by the host's own word too.
 func (e *Evacuation) Place(ctx context.Context, a pact.Assignment, host string) judge.Place {
-	p := e.p.Quarantine.Place(a, host)
 	says, err := e.ask(ctx, host)
+	return e.place(a, host, says, err)
+}
+
+func (e *Evacuation) place(a pact.Assignment, host string, says peers.HostInfo, err error) judge.Place {
+	p := e.p.Quarantine.Place(a, host)
 	if err != nil {
 		p.Silent = fmt.Sprintf("the daemon of host %s is not responding (%v)", host, err)
 		return p

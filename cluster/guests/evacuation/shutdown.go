@@ -130,21 +130,19 @@ func (e *Evacuation) endGuest(k *keeper.Keeper, p *process.Process) {
 	defer cancel()
 	err := e.moveOut(within, k.Guest)
 	if err == nil {
-		what := "it has ended by itself"
 		a, _ := e.p.Node.Guest(k.Guest)
-		if a.Runs() && a.Restarts() {
-			what = "it restarts on " + a.Primary.Host
-		} else if a.Runs() {
-			what = "it goes on on " + a.Primary.Host
-		}
-		e.fate(k.Guest, a.Term, what)
+		e.fate(k.Guest, a.Term, moved(a))
 		return
 	}
-	if a, ok := e.leaveToReplica(k.Guest, p); ok && a.Restarts() {
-		e.fate(k.Guest, a.Term, fmt.Sprintf("it restarts on %s from its mirrored disks: %v", a.Primary.Host, err))
+	if fate := e.restartOnMirror(k, p); fate != "" {
+		a, _ := e.p.Node.Guest(k.Guest)
+		e.fate(k.Guest, a.Term, fmt.Sprintf("%s: %v", fate, err))
+		for k.Runner() == p && !p.Unkillable() && throttle.Sleep(e.p.Tasks.Context(), look) { // or its fate would be told again
+		}
 		return
-	} else if ok {
-		e.fate(k.Guest, a.Term, fmt.Sprintf("it goes on on %s, which has taken it over: %v", a.Primary.Host, err))
+	}
+	if a, ok := e.leaveToReplica(k.Guest, p); ok {
+		e.fate(k.Guest, a.Term, fmt.Sprintf("%s, which has taken it over: %v", moved(a), err))
 		return
 	}
 	e.p.Log.Info("the guest shuts down with its host", zap.String("guest", k.Guest), zap.Error(err))
@@ -176,7 +174,7 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a pact.As
 	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), takeoverTime)
 	defer cancel()
 	a, _ = e.p.Node.Guest(guest)
-	if _, s, _ := p.Said(); !mayTakeOver(a, p.Party, s.Mode) || e.Bars(ctx, a, e.purpose()) != "" {
+	if _, s, _ := p.Said(); !mayTakeOver(a, p.Party, s.Mode) || losesMemory(a, p) || e.Bars(ctx, a, e.purpose()) != "" {
 		return a, false
 	}
 	e.p.Log.Warn("a guest's switchover takes too long; its replica takes over", zap.String("guest", guest))

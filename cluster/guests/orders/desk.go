@@ -14,9 +14,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -32,6 +34,7 @@ type Parts struct {
 	Role       pki.Role // the daemon's own
 	Node       *consensus.Node
 	Keepers    *keeper.Host
+	Evacuation *evacuation.Evacuation
 	Backups    *backupjobs.Jobs
 	Drills     *drills.Drills
 	Peers      *peers.Client
@@ -117,7 +120,8 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 	case Protect:
 		k.Retry()
 	case Switchover:
-		return k.Switchover(ctx)
+		_, err := d.p.Evacuation.SwitchOver(ctx, o.Guest, evacuation.Request{Task: o.Task, Restart: o.Restart, Purpose: judge.Switchover})
+		return err
 	case Drill:
 		if o.Drill == nil {
 			return refusal.NoOrder(o.Kind)

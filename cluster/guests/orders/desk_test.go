@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/drills"
+	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
@@ -58,6 +59,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	diskJobs := restores.New(restores.Parts{Config: cfg, Tasks: group, Node: node, Keepers: p.Keepers, Catalog: catalog.New(catalog.Parts{})})
 	p.Backups = backupjobs.New(backupjobs.Parts{Desk: diskJobs, Config: cfg, Node: node, Keepers: p.Keepers})
 	p.Drills = drills.New(drills.Parts{Config: cfg, Tasks: group, Node: node})
+	p.Evacuation = evacuation.New(evacuation.Parts{Config: cfg, Node: node, Keepers: p.Keepers})
 	desk := New(p)
 	give := func(d *Desk, o Order) error {
 		body, err := json.Marshal(o)

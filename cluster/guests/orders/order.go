@@ -44,6 +44,9 @@ type Order struct {
 	// Drill and DrillID are of Drill.
 	Drill   *drill.Request `json:"drill,omitempty"`
 	DrillID string         `json:"drill_id,omitempty"`
+	// Task and Restart are of Switchover: see evacuation.Request. Until level 5: a host may ignore them.
+	Task    string `json:"task,omitempty"`
+	Restart bool   `json:"restart,omitempty"`
 	// Index is what the host's own log must have come to before the order makes sense.
 	Index uint64 `json:"index,omitempty"`
 	// Term is the guest's, as whoever has chosen the host knows it. A host that learns a moment later what it has become for the guest waits for that.
@@ -68,6 +71,7 @@ func (o Order) Detail() map[string]any {
 	}
 	set("accepted_loss", o.Loss, o.Loss != "")
 	set("inconsistent", true, o.Inconsistent)
+	set("restart", true, o.Restart)
 	set("force", true, o.Force)
 	set("after_seconds", o.AfterSeconds, o.AfterSeconds != 0)
 	set("memory_bytes", o.MemoryBytes, o.MemoryBytes != 0)

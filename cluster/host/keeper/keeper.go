@@ -49,6 +49,8 @@ type Keeper struct {
 	events chan any
 	done   chan struct{}
 
+	handover atomic.Pointer[Handover] // the last one
+
 	mu    sync.Mutex
 	procs []*process.Process // living
 	// asking are proposals of processes under way, by ID.
@@ -513,7 +515,7 @@ func (k *Keeper) transition(a pact.Assignment, exists bool) {
 			k.SetNote("")
 		}
 	}
-	if a.Desired == pact.DesiredRunning && !k.ends {
+	if a.Desired == pact.DesiredRunning && !k.ends && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.ending.Load()) {
 		k.setForced("")
 	}
 	k.last = a
@@ -586,7 +588,7 @@ func (k *Keeper) tendPrimary(ctx context.Context, a pact.Assignment, self pact.P
 	if k.tendRestart(a, p) {
 		return
 	}
-	if a.Desired != pact.DesiredStopped && !k.ends {
+	if a.Desired != pact.DesiredStopped && !k.ends && !k.HandsOver(self) {
 		k.stop = stopping{}
 		return
 	}

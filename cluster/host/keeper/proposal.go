@@ -30,7 +30,7 @@ func (k *Keeper) say(ctx context.Context, cmds []pact.Command) {
 
 func (k *Keeper) propose(ctx context.Context, key string, c pact.Command) {
 	k.host.Tasks.Begin(func() {
-		v, err := k.host.node.Load().Propose(ctx, c)
+		v, err := k.submit(ctx, c)
 		if err == nil && !v.Applied {
 			k.log.Info("a command was refused", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.String("reason", v.Reason))
 			throttle.Sleep(ctx, lookEvery) // it would be refused again at once
@@ -81,7 +81,7 @@ func (k *Keeper) ask(p *process.Process, c pact.Command) {
 	}
 	ok := k.host.Tasks.Begin(func() {
 		begun := time.Now()
-		v, err := k.host.node.Load().Propose(k.host.Tasks.Context(), c)
+		v, err := k.submit(k.host.Tasks.Context(), c)
 		if err != nil {
 			p.Answer(link.Answer{ID: c.ID, Unknown: err.Error()})
 		} else {
@@ -110,7 +110,7 @@ func mayAsk(p *process.Process, c pact.Command) string {
 		return fmt.Sprintf("%v is not itself", c.By)
 	case c.ID == "":
 		return "the proposal has no ID"
-	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Halt != "":
+	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Planned || c.Halt != "":
 		return "it is not authorized to propose that"
 	}
 	switch c.Kind {

@@ -142,12 +142,13 @@ type ending struct {
 // stopGuest does what is next to stop the guest that runs in p.
 func (k *Keeper) stopGuest(ctx context.Context, a pact.Assignment, p *process.Process) {
 	allowed := StopTime(k.host.Config, a)
-	if k.ends {
+	unattended := k.ends || k.HandsOver(p.Party)
+	if unattended {
 		allowed = endTime(k.host.Config, a)
 	}
 	now := time.Now()
 	first := k.stop.pressed.IsZero()
-	k.stop.extends, k.stop.most = extension(k.host.Config, a.Spec, k.ends)
+	k.stop.extends, k.stop.most = extension(k.host.Config, a.Spec, unattended)
 	if k.stop.extends && k.stop.effort.due(now) {
 		if processor, written, err := p.Work(); err == nil { // else it has just ended
 			k.stop.effort.take(now, processor, written)
@@ -250,10 +251,11 @@ func (k *Keeper) Forced() string {
 // afterStop is what a guest is meant to do once its process has said that it has stopped; "": to stay off. Where an operator has ordered a
 // start since the order to stop, the guest starts again; and so it does when it was stopped because its host shuts down.
 func (k *Keeper) afterStop(by pact.Party) pact.Desired {
+	restarts := k.restartsAfterStop(by)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a, _ := k.host.guest(k.Guest)
-	if a.Desired == pact.DesiredRunning && by == k.ending.party && time.Now().Before(k.ending.until) {
+	if a.Desired == pact.DesiredRunning && (restarts || by == k.ending.party && time.Now().Before(k.ending.until)) {
 		return pact.DesiredRunning
 	}
 	return ""

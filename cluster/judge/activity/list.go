@@ -119,6 +119,8 @@ func (l *list) report(member string, t hostinfo.Task) {
 			e.Task.Host = t.Name
 		} else if long(lane) {
 			e.Task.Host, e.Task.Guest = member, t.Guest
+		} else if lane == Move && (t.Cancellable || t.Committed != "") {
+			e.Task.Runner = member
 		}
 		l.progress(&e.Task, lane, t)
 	case e != nil:
@@ -127,10 +129,10 @@ func (l *list) report(member string, t hostinfo.Task) {
 }
 
 func (l *list) progress(t *Task, lane Lane, r hostinfo.Task) {
-	t.run(lane, "")
+	t.run(lane, r.Committed)
 	if t.Detail, t.Percent = r.Detail, Share(r.Done, r.Of); r.Detail == "" && r.Of > 0 {
 		t.Detail = fmt.Sprintf("%d of %d guests are done", r.Done, r.Of)
-	} else if lane == Power || lane == Move || lane == Copy {
+	} else if lane == Power || lane == Move && t.Runner == "" || lane == Copy {
 		t.Detail = l.Guests[t.Guest]
 	}
 }
@@ -209,6 +211,9 @@ func (l *list) addWork(open map[key]*Task) {
 		}
 		k := keyOf(w.Lane, w.Guest, w.Host)
 		t := open[k]
+		if w.Lane == Move && l.runsSwitchover(w.Guest) {
+			continue
+		}
 		if t == nil {
 			sum := sha256.Sum256(fmt.Append(nil, k, w.ID))
 			w.ID = hex.EncodeToString(sum[:8])
@@ -219,6 +224,11 @@ func (l *list) addWork(open map[key]*Task) {
 			t.State = Planned
 		}
 	}
+}
+
+// runsSwitchover reports that a host reports a guest's switchover itself.
+func (l *list) runsSwitchover(guest string) bool {
+	return slices.ContainsFunc(l.all, func(e *entry) bool { return e.Task.Runner != "" && e.Task.Guest == guest && e.Task.Open() })
 }
 
 // Share is a part in percent; nil: the whole is not known.

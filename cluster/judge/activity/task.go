@@ -50,6 +50,8 @@ type Task struct {
 	Unstoppable string `json:"unstoppable,omitempty"`
 	// Lane is the kind of work that Stop would end.
 	Lane Lane `json:"-"`
+	// Runner is the host whose daemon runs a switchover as a task; empty: none does.
+	Runner string `json:"-"`
 }
 
 // Stop is what stopping a task does, and the least role that may.
@@ -93,6 +95,7 @@ const (
 
 // stops are for the lanes whose work has an order that ends it. The roles are those of these orders.
 var stops = map[Lane]Stop{
+	Move:          {"The guest stays where it is, and keeps its replica", roleFor("switchover")},
 	Disks:         {"The copied data is discarded, and the guest keeps its current disks", roleFor("cancel-disk-job")},
 	Backup:        {"This backup is cancelled. Earlier backups are kept", roleFor("backup-stop")},
 	PlannedBackup: {"This backup is cancelled and not retried before its next scheduled time. Earlier backups are kept", roleFor("backup-stop")},
@@ -117,7 +120,7 @@ func roleFor(operation string) access.Role {
 var unstoppable = map[Lane]string{
 	"":           "it is a single atomic step",
 	Power:        "it is already committed; the opposite operation undoes it",
-	Move:         "it takes a moment; another switchover brings the guest back",
+	Move:         "it is already committed; another switchover brings the guest back",
 	Copy:         "the guest is unprotected until its replica is synchronized",
 	Dump:         "it ends when the file is written",
 	SiteCopy:     "it is retried until the copy has arrived or the site is removed",
@@ -132,7 +135,7 @@ func (t *Task) run(lane Lane, final string) {
 	switch stop, has := stops[lane]; {
 	case final != "":
 		t.Unstoppable = final
-	case has:
+	case has && (lane != Move || t.Runner != ""):
 		t.Stop = &stop
 	default:
 		t.Unstoppable = unstoppable[lane]

@@ -94,6 +94,10 @@ func See(a pact.Assignment, h health.Health, host string, majority bool, hears f
 		l.Text = "it was restarting on " + r.Host + " after a failover, and had lost its memory and connections"
 		return l
 	}
+	if r := h.Unreachable; r != nil && a.Desired == pact.DesiredRunning {
+		l.State, l.Code, l.Host, l.Text = Down, r.Code, r.Host, short("it was unreachable: "+r.Text)
+		return l
+	}
 	switch h.State {
 	case health.Stopped, health.Stopping, health.Suspending, health.Suspended:
 		l.State = Stopped

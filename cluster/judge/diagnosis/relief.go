@@ -112,14 +112,32 @@ func rank(s fencing.Standing) int {
 type Move struct {
 	Guest pact.Assignment
 	Why   string
+	// Outage says that the guest can't serve its clients here, and could there.
+	Outage bool
+}
+
+// Judge compares a guest's host with that of its replica. The guest should stay if Why is empty.
+func Judge(a pact.Assignment, here, there Condition) Move {
+	from, to := here.of(a.Guest), there.of(a.Guest)
+	why, full := betterOff(a.Spec.Connected(), from, to), roomier(a, from, to)
+	if cutOff := why != "" && why != from.Emptied && why != from.Failing; cutOff {
+		return Move{a, why, true}
+	}
+	return Move{a, cmp.Or(full, why, faster(a, from, to)), full != ""}
 }
 
 // Relief decides which guests leave this host because it can't serve them, or soon can't.
 type Relief struct {
+	// Busy reports that a move needs no new order; nil: none is known.
+	Busy func(Move) bool
+
 	tried map[string]try // by guest
 }
 
-type try struct{ next, wait time.Duration }
+type try struct {
+	next, wait time.Duration
+	outage     bool
+}
 
 // Plan returns the guests that should leave now, of those that run on this host. there has the conditions of the replicas' hosts, by host, as far
 // as they have answered.
@@ -135,15 +153,17 @@ func (r *Relief) Plan(now time.Duration, guests []pact.Assignment, here Conditio
 			}
 			continue
 		}
-		from, to := here.of(a.Guest), c.of(a.Guest)
-		why := cmp.Or(betterOff(a.Spec.Connected(), from, to), roomier(a, from, to), faster(a, from, to))
-		if why == "" {
+		m := Judge(a, here, c)
+		if m.Why == "" {
 			continue
 		}
-		if now >= t.next {
+		if m.Outage && !t.outage { // it does not wait for a lesser reason's pause
+			t = try{outage: true}
+		}
+		if now >= t.next && (r.Busy == nil || !r.Busy(m)) {
 			t.wait = min(max(2*t.wait, reliefAgain), reliefAgainMax)
 			t.next = now + t.wait
-			moves = append(moves, Move{a, why})
+			moves = append(moves, m)
 		}
 		tried[a.Guest] = t
 	}

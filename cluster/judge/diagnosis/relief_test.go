@@ -207,3 +207,26 @@ func TestFaster(t *testing.T) {
 		}
 	}
 }
+
+// Only a guest that can't serve may be restarted, and it does not wait behind a maintenance that is copying its memory.
+func TestAnOutageOvertakesOtherReasons(t *testing.T) {
+	a := pacttest.Guest(pacttest.Protected)
+	a.Spec.Nets = twoNets
+	there := map[string]Condition{"b": {Networks: nets(fencing.Works), Free: 1 << 40}}
+	for name, here := range map[string]Condition{
+		"network": {Emptied: "new fans", Networks: nets(fencing.Lost)},
+		"disk":    {Emptied: "new fans", NoRoom: map[string]string{a.Guest: "a write"}},
+	} {
+		var r Relief
+		plan := func(now time.Duration, c Condition) []Move { return r.Plan(now, []pact.Assignment{a}, c, there) }
+		if m := plan(0, Condition{Emptied: "new fans", Failing: "old"}); len(m) != 1 || m[0].Outage {
+			t.Errorf("maintenance: %+v", m)
+		}
+		if m := plan(time.Second, here); len(m) != 1 || !m[0].Outage {
+			t.Errorf("%s: %+v", name, m)
+		}
+		if r.Busy = func(Move) bool { return true }; len(plan(time.Hour, here)) > 0 {
+			t.Errorf("%s: ordered again while in progress", name)
+		}
+	}
+}

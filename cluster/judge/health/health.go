@@ -146,6 +146,8 @@ type Health struct {
 	Against []Reason
 	// Restart is set from a failover to a mirror until the guest is up again.
 	Restart *Reason
+	// Unreachable is set while the guest runs on a host that has lost one of its networks.
+	Unreachable *Reason
 	// Copy is set while a mirrored guest's memory is being copied.
 	Copy *MemoryCopy
 
@@ -205,7 +207,7 @@ func (f *Facts) majority(without string) bool { return f.votes(without).Decide()
 
 // Judge decides.
 func Judge(f Facts) Health {
-	h := Health{State: f.state(), Restart: f.restart(), Copy: f.memoryCopy()}
+	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Copy: f.memoryCopy()}
 	switch h.State {
 	case Protected, Mirrored:
 		if h.Reasons = f.spoils(); len(h.Reasons) > 0 {

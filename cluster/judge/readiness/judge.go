@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/switchover"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
@@ -42,6 +43,8 @@ type GuestFacts struct {
 	Health health.Health
 	// Filling is how far the replica is; nil: nobody fills one.
 	Filling *Filling
+	// AtShutdown is its host's forecast for a mirrored guest; zero: there is none.
+	AtShutdown switchover.Forecast
 }
 
 // Filling is how much a replica has got in some time. Total grows while the guest writes.
@@ -341,7 +344,8 @@ func (f *Facts) misses(m Member) bool {
 // host says whether a host may be switched off in an orderly way: its guests move before it ends.
 func (f *Facts) host(m Member, on []*GuestFacts) Host {
 	h := Host{Name: m.Name}
-	var left []string // without a replica from then on
+	var left []string       // without a replica from then on
+	var largest *GuestFacts // of the mirrored guests
 	for _, g := range on {
 		a := g.Guest
 		switch {
@@ -354,6 +358,11 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 			left = append(left, a.Guest)
 		case health.CanFailOver(g.Health.State):
 			h.Moves = append(h.Moves, a.Guest)
+			if g.Health.State == health.Mirrored {
+				if h.Restarts = append(h.Restarts, a.Guest); largest == nil || g.AtShutdown.Bytes > largest.AtShutdown.Bytes {
+					largest = g
+				}
+			}
 		case IsAlone(&a):
 			h.Reasons = append(h.Reasons, health.Reason{
 				Code: GuestAlone, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and has no second host: it would stop", a.Guest), Remedy: "stop it first, or give it a second host",
@@ -380,6 +389,8 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 		h.Sentence = fmt.Sprintf("%s is not responding.", m.Name)
 	case !h.MayEnd:
 		h.Sentence = fmt.Sprintf("%s must stay on.", m.Name)
+	case largest != nil:
+		h.Sentence = fmt.Sprintf("%s may be switched off, but %s.", m.Name, largest.atShutdown(len(h.Restarts)))
 	case len(h.Moves) > 0:
 		h.Sentence = fmt.Sprintf("%s may be switched off: %s would move first.", m.Name, count(len(h.Moves), h.Moves[0]))
 	case len(left) > 0:
@@ -391,6 +402,18 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 		h.Sentence += f.meanwhile(m, on, "are unprotected", "is unprotected")
 	}
 	return h
+}
+
+// atShutdown says what its host's shutdown does with the largest of so many mirrored guests.
+func (g *GuestFacts) atShutdown(of int) string {
+	who, mirror := "guest "+g.Guest.Guest, g.Guest.Replica.Host
+	if of > 1 {
+		who += fmt.Sprintf(", the largest of %d mirrored guests,", of)
+	}
+	if g.AtShutdown.Within == 0 { // until level 5
+		return who + " would restart on " + mirror + " unless its memory is copied in time"
+	}
+	return who + " " + g.AtShutdown.Text(mirror)
 }
 
 // sentence is the most important thing: what does not run, what the next loss would take, else that all is well.

@@ -41,6 +41,8 @@ type Host struct {
 	Sentence string          `json:"sentence"`
 	Reasons  []health.Reason `json:"reasons,omitempty"` // all that are against it
 	Moves    []string        `json:"moves,omitempty"`   // guests that would move to another host
+	// Restarts are the mirrored ones among them, which restart unless their memory is copied in time.
+	Restarts []string `json:"restarts,omitempty"`
 }
 
 // Loss is what the sudden loss of one member would mean.

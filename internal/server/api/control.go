@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 
+	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
@@ -10,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
+	"github.com/pollux-ha/pollux/internal/base/origin"
 )
 
 var StopGuest = declare(Declaration{
@@ -38,16 +40,25 @@ var Switchover = declare(Declaration{
 	if err := checkDrill(q.Drill); err != nil {
 		return nil, err
 	}
+	if q.Restart && q.Drill != "" {
+		return nil, console.Errorf(console.CodeInvalid, "a drill records a live switchover: omit either restart or drill")
+	}
 	before, err := c.Control.CheckSwitchover(c.ctx, c.name)
-	if c.before = before; before.Mirrored && q.DryRun {
-		c.warn("the guest is mirrored: its memory is copied first, which can take minutes")
+	if c.before = before; err == nil && q.Restart {
+		err, c.conflict.Operation = c.Control.CheckRestart(before), overlap.Stop
+	}
+	switch {
+	case q.DryRun && q.Restart:
+		c.warn("the guest is shut down and boots on " + before.Replica.Host + ": its clients are disconnected")
+	case q.DryRun && before.Mirrored:
+		c.warn("the guest is mirrored: its memory is copied first, which can take minutes. With --restart it shuts down and boots on " + before.Replica.Host + " instead")
 	}
 	return func() error {
-		err := c.Control.Switchover(c.ctx, c.name, q.Operator, q.Drill)
-		if err == nil && before.MayMirror() && wanted(q.Wait) {
+		s, err := c.Control.Switchover(c.ctx, c.name, guests.SwitchoverOptions{Operator: q.Operator, Drill: q.Drill, Restart: q.Restart, Task: origin.Of(c.ctx).Order})
+		if c.hasTask = s.Task != ""; err == nil && (c.hasTask || s.Before.MayMirror()) && wanted(q.Wait) {
 			ctx, cancel := c.deadline(noDeadline)
 			defer cancel()
-			return c.Control.AwaitMirrorSwitchover(ctx, before, switchoverWait)
+			return c.Control.AwaitMirrorSwitchover(ctx, s, switchoverWait)
 		}
 		return c.await(err, switchoverWait, func(a pact.Assignment) bool {
 			return a.Term > before.Term && a.Primary != before.Primary
@@ -86,7 +97,7 @@ var RenewGuest = declare(Declaration{
 	return func() error {
 		was, err := c.Places.Renew(c.ctx, c.name, q.Operator)
 		return c.await(err, protectWait, func(a pact.Assignment) bool {
-			return a.Mode == pact.Protected && len(a.Gone) == 0 && a.RoleChanges() > was.RoleChanges() || a.Mode == pact.Stopped
+			return renewed(was, a) || a.Mode == pact.Stopped
 		})
 	}, err
 })

@@ -63,6 +63,7 @@ type call struct {
 	target   string          // the name that confirms it
 	what     string          // the name under which it is logged and forwarded: its own, or an alias
 	unlock   func()          // releases a lock that is held from the check to the end of the action
+	hasTask  bool            // a host runs the action as a task, so that it needs no followUp
 }
 
 // execute runs the steps that all operations share. The role was checked before it, and the outcome is logged after it (Server.answer).
@@ -102,7 +103,7 @@ func (c *call) followUp(err error) {
 	if err != nil {
 		early = attemptOf(c.r).outcome(explain(err), c.ctx.Err() != nil) == operators.Unknown
 	}
-	if early && c.op.goal != 0 && operators.Recorded(c.ctx) != "" {
+	if early && !c.hasTask && c.op.goal != 0 && operators.Recorded(c.ctx) != "" {
 		c.follow(c.r, c.op.Task, c.op.goal, c.before)
 	}
 }

@@ -81,7 +81,7 @@ func (g goal) reached(before, a pact.Assignment, elapsed time.Duration, state fu
 		g == goalStopped && (!a.Runs() || newPrimary && wanted),
 		g == goalSuspended && a.Suspended.Stands() && (len(a.Suspended.Writing) == 0 || state() == health.Suspended),
 		g == goalProtected && protected && !a.Degraded(),
-		g == goalRenewed && protected && a.RoleChanges() > before.RoleChanges():
+		g == goalRenewed && renewed(before, a):
 		return true, nil
 	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Stands()):
 		return false, fmt.Errorf("the guest is not suspended: it is %s", state())
@@ -90,6 +90,11 @@ func (g goal) reached(before, a pact.Assignment, elapsed time.Duration, state fu
 		return false, fmt.Errorf("%w: the guest still runs on %s", refusal.ErrTimeout, a.Primary.Host)
 	}
 	return false, supersededIf(g != goalSuspended && wanted == (g == goalStopped))
+}
+
+// renewed reports that a guest has a new replica, with its memory unless it may stay mirrored.
+func renewed(before, a pact.Assignment) bool {
+	return a.Mode == pact.Protected && len(a.Gone) == 0 && a.RoleChanges() > before.RoleChanges() && !a.AwaitsMemory()
 }
 
 func supersededIf(superseded bool) error {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests"
+	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -35,10 +35,11 @@ func TestGoals(t *testing.T) {
 		"takeover while stopping":                {goalStopped, guest(pact.Solo, off, 3, 3), 0, false, nil},
 		"stop taken back":                        {goalStopped, before, 0, false, operators.ErrSuperseded},
 		"switchover lost":                        {goalSwitched, before, time.Hour, false, refusal.ErrTimeout},
-		"replica lost during a switchover":       {goalSwitched, guest(pact.Protected, on, 4, 1), 0, false, guests.ErrSwitchoverAborted},
+		"replica lost during a switchover":       {goalSwitched, guest(pact.Protected, on, 4, 1), 0, false, evacuation.ErrReplicaLost},
 		"mode change during a switchover":        {goalSwitched, mirrored, 0, false, nil},
 		"mode change during a renewal":           {goalRenewed, mirrored, 0, false, nil},
 		"only mirrored":                          {goalProtected, mirrored, 0, false, nil},
+		"renewed, but without its memory":        {goalRenewed, pact.Assignment{Mode: pact.Protected, Mirrored: true, Desired: on, Term: 4}, 0, false, nil},
 		"suspending":                             {goalSuspended, before, 0, false, nil},
 		"suspend lost":                           {goalSuspended, before, time.Hour, false, refusal.ErrTimeout},
 		"protected":                              {goalProtected, before, 0, true, nil},

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -13,9 +14,17 @@ var ShutDownHost = declare(Declaration{
 		return nil, console.Errorf(console.CodeRefused, "%v", err)
 	}
 	c.target, out.Host, out.Guests = c.d.Name(), c.d.Name(), map[string]string{}
+	forecasts := c.d.Evacuation().Forecasts()
 	for _, a := range c.d.Node().Guests() {
 		if a.Runs() && a.Primary.Host == out.Host {
 			out.Guests[a.Guest] = "it runs here (" + string(a.ReportedMode()) + ")"
+			if f, mirrored := forecasts[a.Guest]; mirrored && q.DryRun {
+				if why := c.d.Evacuation().Bars(c.ctx, a, judge.LastResort); why != "" {
+					out.Guests[a.Guest] += ", and would shut down with its host: " + why
+				} else {
+					out.Guests[a.Guest] += ", and " + f.Text(a.Replica.Host)
+				}
+			}
 		}
 	}
 	return func() (err error) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -73,8 +74,8 @@ var StopTask = declare(Declaration{
 	case t.Stop.Role == access.Administrator:
 		err = need(c.r, access.Administrator, "stopping this task")
 	}
-	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace || t.Lane == activity.Import {
-		return func() error { return c.d.StopOrder(c.ctx, t.Member, t.ID, c.operator) }, err
+	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace || t.Lane == activity.Import || t.Lane == activity.Move {
+		return func() error { return c.d.StopOrder(c.ctx, cmp.Or(t.Runner, t.Member), t.ID, c.operator) }, err
 	}
 	// All other work is cancelled by an operation of its own.
 	move, moving := c.Places.Moving(t.Guest)

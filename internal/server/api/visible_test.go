@@ -144,7 +144,7 @@ var seen = map[string]string{
 		placement.Step: Do From Guest To Why
 		readiness.Cluster: AtRisk Sentence
 		readiness.Guest: Name Sentence State
-		readiness.Host: Moves Name Sentence
+		readiness.Host: Moves Restarts Name Sentence
 		readiness.Loss: Alone Guests Member Restarts Sentence
 		hostinfo.Support: Missing
 		hostinfo.SupportFile: Name Text

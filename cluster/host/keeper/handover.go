@@ -1,0 +1,62 @@
+package keeper
+
+import (
+	"context"
+
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Handover is the order to shut a guest down and restart it on its mirror.
+type Handover struct {
+	From pact.Party
+	To   pact.Party // zero: the mirror has become unfit, and the guest starts again as after any other stop
+	Why  string
+}
+
+// HandOver begins a handover, or updates its target. It lasts as long as the process From runs the guest.
+func (k *Keeper) HandOver(h Handover) {
+	k.handover.Store(&h)
+	k.Nudge()
+}
+
+// HandsOver reports that a process's guest is shutting down for a handover.
+func (k *Keeper) HandsOver(p pact.Party) bool {
+	h := k.handover.Load()
+	return h != nil && h.From == p
+}
+
+// restartsAfterStop also holds for a handover that the previous daemon began. Its guest must not stay off.
+func (k *Keeper) restartsAfterStop(by pact.Party) bool {
+	if p := k.Process(by); p != nil {
+		if _, s, _ := p.Said(); s.Fact(link.FactRestart) != nil {
+			return true
+		}
+	}
+	return k.HandsOver(by)
+}
+
+// surrender returns the command that takes the place of a Stop in a handover. A process asks to stop only after the mirror has
+// acknowledged its last write, unless the guest was forced off. The term ensures that the replica is still a mirror, and boots the guest.
+func (h *Handover) surrender(stop pact.Command, a pact.Assignment) (pact.Command, bool) {
+	if stop.Kind != pact.Stop || stop.Suspend || stop.By != h.From || stop.Term != a.Term {
+		return stop, false
+	}
+	c := pact.Command{Kind: pact.Surrender, ID: stop.ID + "-h", Guest: stop.Guest, Term: stop.Term, By: stop.By, Reason: h.Why, Planned: true}
+	return c, a.Mirrored && a.Replica == h.To && a.Desired == pact.DesiredRunning
+}
+
+// submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.
+func (k *Keeper) submit(ctx context.Context, c pact.Command) (pact.Verdict, error) {
+	node := k.host.node.Load()
+	if h := k.handover.Load(); h != nil {
+		a, _ := k.host.guest(k.Guest)
+		if instead, ok := h.surrender(c, a); ok {
+			instead.Planned = node.CheckCommand(instead) == nil // until level 5
+			if v, err := node.Propose(ctx, instead); err != nil {
+				return v, err
+			}
+		}
+	}
+	return node.Propose(ctx, c)
+}

@@ -1,0 +1,32 @@
+package keeper
+
+import (
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
+)
+
+func TestWhichStopBecomesAHandover(t *testing.T) {
+	var a pact.Assignment
+	var stop pact.Command
+	var h Handover
+	for obstacle, change := range map[string]func(){
+		"":                            func() {},
+		"the replica would resume it": func() { a.Mirrored = false },
+		"the log is behind":           func() { stop.Term++ },
+		"an operator has stopped it":  func() { a.Desired = pact.DesiredStopped },
+		"it is suspended":             func() { stop.Suspend = true },
+		"the target is unfit":         func() { h.To = pact.Party{} },
+		"a later process":             func() { h.From.Incarnation++ },
+		"another command":             func() { stop.Kind = pact.GoSolo },
+	} {
+		a = pacttest.Guest(pacttest.Protected)
+		a.Mirrored = true
+		stop, h = pact.Command{Kind: pact.Stop, Term: a.Term, By: a.Primary}, Handover{From: a.Primary, To: a.Replica}
+		change()
+		if _, ok := h.surrender(stop, a); ok != (obstacle == "") {
+			t.Errorf("%q: %v", obstacle, ok)
+		}
+	}
+}
