@@ -206,8 +206,11 @@ func (p *program) guestSwitchoverCommand() *cobra.Command {
 	var drill string
 	var restart bool
 	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest keeps its replica
-throughout. The memory of a mirrored guest is copied first; the default timeout does not count that time, and
-"pollux tasks stop" cancels it. --restart skips the copy: the guest shuts down cleanly and boots on the other host.
+throughout. The memory of a mirrored guest is copied first; the default timeout does not count that time. The guest
+stays if "pollux tasks stop" cancels the copy, the target becomes ineligible, or its own host's daemon restarts.
+
+--restart skips the copy: the guest shuts down, with the same timeout as in a host shutdown, and boots on the other host.
+That is logged as a failover, but not counted as a fault. If the replica is lost meanwhile, the guest boots where it was.
 
 If HOST is specified, it must hold the replica. Nothing happens if the guest already runs there.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
