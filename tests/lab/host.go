@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 
@@ -312,6 +313,13 @@ func (h *Host) Cut(n Network) error { return h.plug(n, false) }
 
 // Mend ends what Cut began.
 func (h *Host) Mend(n Network) error { return h.plug(n, true) }
+
+// Limit limits what the host receives from a network until its next boot. rate is as for tc.
+func (h *Host) Limit(n Network, rate string) error {
+	return h.lab.switches.Do(func() error {
+		return exec.Command("tc", "qdisc", "replace", "dev", h.cable(n), "root", "tbf", "rate", rate, "burst", "128k", "limit", "1m").Run()
+	})
+}
 
 func (h *Host) plug(n Network, in bool) error {
 	return h.lab.switches.Do(func() error {

@@ -57,24 +57,18 @@ func TestPostgresOnAMirror(t *testing.T) {
 func TestPostgresRestartsDuringMemoryCopy(t *testing.T) {
 	s := newStage(t, options{image: minimalPostgres, memory: 160})
 	s.spent = true
-	for range 3 { // the copy may end before the power does
-		l := s.startLoad()
-		l.more(20)
-		before, err := s.cluster.Status(s.Context(), guestName)
-		s.must("the status is known", err)
-		s.pollux("fault", "inject", "process", guestName, "--host", "replica", "--yes")
-		_, err = s.cluster.Wait(s.Context(), guestName, "has lost its replica", func(g *console.Guest) bool { return g.Term > before.Term })
-		s.must("the replica is replaced", err)
-		s.copyingMemory()
-		l.more(5)
-		dead, _ := s.pullPlug()
-		if l.endAfterFailover() {
-			return
-		}
-		s.back(dead)
-		s.protected()
+	l := s.startLoad()
+	l.more(20)
+	_, replica := s.hosts()
+	s.pollux("fault", "inject", "process", guestName, "--host", "replica", "--yes")
+	s.must("the link is limited", replica.Limit(lab.Replication, "8mbit"))
+	_, err := s.cluster.Wait(s.Context(), guestName, "is mirrored", func(g *console.Guest) bool { return g.State == link.ModeMirrored })
+	s.must("the new replica has the disks", err)
+	s.copyingMemory()
+	l.more(20)
+	if s.pullPlug(); !l.endAfterFailover() {
+		s.Error("the failover is not recorded as a restart")
 	}
-	t.Fatal("no power cut has hit the memory copy")
 }
 
 func (s *stage) setMode(m pact.OutputMode) { s.pollux("guest", "mode", guestName, string(m)) }
