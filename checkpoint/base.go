@@ -12,6 +12,7 @@ import (
 const (
 	kindDiskBase    frameKind = 20
 	kindPartialBase frameKind = 43
+	kindDigestFlow  frameKind = 44
 	kindDiskChanges frameKind = 21
 )
 
@@ -37,6 +38,9 @@ type PartialBase struct {
 	DiskBase
 	Synced []int64 // for each disk, the offset below which the sync is complete as of Epoch
 }
+
+// DigestFlow pauses or resumes the replica's DiskDigests. The primary can't just stop reading them, because acknowledgements come the same way.
+type DigestFlow struct{ Pause bool }
 
 // DiskChanges says which regions of the primary's disks were written since a base: the replica sends digests of those
 // and of its own. Without a base, Why says why its record does not reach back to the replica's, and all digests are
@@ -73,6 +77,7 @@ func (m *DiskChanges) Touches(disk int, from, to int64) bool {
 
 func (*DiskBase) kind() frameKind    { return kindDiskBase }
 func (*PartialBase) kind() frameKind { return kindPartialBase }
+func (*DigestFlow) kind() frameKind  { return kindDigestFlow }
 func (*DiskChanges) kind() frameKind { return kindDiskChanges }
 
 // appendBaseMessage is appendMessage for the messages about what two disk copies have in common.
@@ -81,6 +86,8 @@ func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 	switch m := m.(type) {
 	case *DiskBase:
 		b = le.AppendUint64(append(b, m.Base[:]...), uint64(m.Epoch))
+	case *DigestFlow:
+		b = append(b, boolByte(m.Pause))
 	case *PartialBase:
 		b = append(le.AppendUint64(append(b, m.Base[:]...), uint64(m.Epoch)), byte(len(m.Synced)))
 		for _, offset := range m.Synced {
@@ -112,6 +119,10 @@ func parseBaseMessage(k frameKind, p []byte) (Message, error) {
 	if k == kindDiskBase {
 		m := &DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}
 		return m, c.end("base of disks")
+	}
+	if k == kindDigestFlow {
+		m := &DigestFlow{Pause: c.u8() != 0}
+		return m, c.end("digest flow")
 	}
 	if k == kindPartialBase {
 		m := &PartialBase{DiskBase: DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}}

@@ -192,7 +192,7 @@ func TestMessages(t *testing.T) {
 		&PagesWanted{Epoch: 7, Pages: []uint32{0, 5, 1 << 31}},
 		&PageCopy{Page: 5, Epoch: 8, Data: bytes.Repeat([]byte{3}, PageSize)},
 		&PageCopy{Page: 6, Epoch: 8},
-		&PartialBase{DiskBase{BaseID{1}, 7}, []int64{1 << 44, 0}},
+		&DigestFlow{Pause: true}, &PartialBase{DiskBase{BaseID{1}, 7}, []int64{1 << 44, 0}},
 		&DiskBase{Base: BaseID{1}, Epoch: 7}, &DiskChanges{Base: BaseID{1}, Why: "why", RegionBytes: 4 << 20, Disks: [][]uint64{{1, 2}, {}}},
 		&PagesLost{Pages: []uint32{1, 2}, Differs: true},
 		&PageSums{Epoch: 9, Pages: []uint32{4, 9}, Sums: []uint64{1, ZeroPageSum}},

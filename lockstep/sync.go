@@ -14,6 +14,7 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 	debug.SetPanicOnFault(true) // a page that the hardware can't read must not end the process
 	go f.Settle()
 	var buf []byte
+	var pauses bool // the replica supports DigestFlow
 	courtesy := t.newCourtesy()
 	for {
 		select {
@@ -24,7 +25,18 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 		if f.Over() {
 			return
 		}
-		for more := true; more && !t.awaitsTurn(); {
+		for more := true; more; {
+			t.e.mu.Lock()
+			waiting, peer := t.progress.waiting, t.calls.Peer()
+			t.e.mu.Unlock()
+			if pauses = pauses || peer.Queries && peer.Party == s.party; pauses {
+				if m := f.Flow(); m != nil {
+					t.write(s, m)
+				}
+			}
+			if waiting {
+				break
+			}
 			if m := f.Answer(); m != nil {
 				t.write(s, m)
 			}
@@ -54,13 +66,6 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 			}
 		}
 	}
-}
-
-// awaitsTurn is called without the mutex.
-func (t *twin) awaitsTurn() bool {
-	t.e.mu.Lock()
-	defer t.e.mu.Unlock()
-	return t.progress.waiting
 }
 
 func (t *twin) fillFailed(s *stream, err error) {

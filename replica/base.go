@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -27,7 +28,7 @@ func (x *session) digests() {
 	}
 	if err == nil {
 		x.scope.Store(x.s.cfg.Disks.Scope(there))
-		err = x.s.cfg.Disks.Digests(there, func(m *checkpoint.DiskDigests) error { return x.write(m) })
+		err = x.s.cfg.Disks.Digests(there, x.sendDigests)
 	}
 	if err == nil {
 		return
@@ -38,6 +39,13 @@ func (x *session) digests() {
 		x.s.log.Warn("disk digests", zap.Error(err))
 		x.abort()
 	}
+}
+
+func (x *session) sendDigests(m *checkpoint.DiskDigests) error {
+	for x.paused.Load() && !x.aborted() {
+		time.Sleep(x.s.cfg.Heartbeat)
+	}
+	return x.write(m)
 }
 
 // changed takes the primary's answer to the base that digests has named.

@@ -92,3 +92,28 @@ func TestPartialBaseWaitsForItsEpoch(t *testing.T) {
 		t.Errorf("%+v, with %d regions left", b, r.store.Record().Count())
 	}
 }
+
+func TestDigestsPause(t *testing.T) {
+	r := newRigIn(t, t.TempDir(), 0)
+	if !r.store.TakeBase(checkpoint.BaseID{7}) { // so that the digests wait for DiskChanges
+		t.Fatal("no base")
+	}
+	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	p := r.dial(checkpoint.Hello{Term: 1})
+	send := func(m checkpoint.Message) {
+		if err := p.w.Write(m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect[*checkpoint.DiskBase](p)
+	send(&checkpoint.DigestFlow{Pause: true})
+	send(&checkpoint.DiskChanges{Why: "no record"})
+	for range 10 { // heartbeats
+		if m, is := expect[checkpoint.Message](p).(*checkpoint.DiskDigests); is {
+			t.Fatalf("%+v during a pause", m)
+		}
+		send(&checkpoint.Heartbeat{Term: 1})
+	}
+	send(&checkpoint.DigestFlow{})
+	expect[*checkpoint.DiskDigests](p)
+}

@@ -2,7 +2,7 @@ package link
 
 import "fmt"
 
-// AnswersQueries is in Hello.Follows of a process that answers the stream's block queries, and adopts partial bases.
+// AnswersQueries is in Hello.Follows of a process that answers the stream's block queries, adopts partial bases and pauses its digests.
 const AnswersQueries = "block-queries"
 
 // FirmwareDisk stands for the firmware's flash memory in DiskDamage.

@@ -63,6 +63,7 @@ type Fill struct {
 	watched int       // the machine records what is written to the pages before this one
 	hole    pageRun   // found in the RAM file by the newest copy
 	used    pageRun   // the memory behind that hole
+	paused  bool      // the replica was told to send no digests
 	stalled []request // copies that were asked for again
 
 	// A vCPU's thread takes the mutex in every pause, so nobody copies, reads or waits while holding it. It is taken after the Engine's.
