@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/run"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/vmm/diskio"
 )
 
 const (
@@ -51,6 +52,9 @@ type guestDisk struct {
 	health link.DiskHealth
 	recent []time.Duration // when it could not be read
 }
+
+// Expect is for diskio.Expect.
+func (d *guestDisk) Expect(off, n int64) { diskio.Expect(d.storage, off, n) }
 
 // ReadAt implements io.ReaderAt. Nobody writes to the range meanwhile: the disk's worker sees to that.
 func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {

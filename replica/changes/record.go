@@ -207,10 +207,9 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 
 // Expect announces a write without waiting for I/O. The next Mark that needs an fsync records this range too.
 func (r *Record) Expect(disk int, offset, n int64) {
-	if r == nil || r.idle.Load() {
+	if r == nil || r.idle.Load() || !r.laying.TryRLock() {
 		return
 	}
-	r.laying.RLock()
 	defer r.laying.RUnlock()
 	if w, ok := r.runOf(disk, offset, n); ok && !r.isHot(w) {
 		r.wish(w)

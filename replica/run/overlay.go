@@ -150,3 +150,10 @@ func (d *Disk) NextData(off int64) int64 {
 	}
 	return d.Storage.NextData(off)
 }
+
+// Expect is for diskio.Expect.
+func (d *Disk) Expect(off, n int64) {
+	if d.o.now.Load() == nil {
+		diskio.Expect(d.Storage, off, n)
+	}
+}

@@ -85,3 +85,10 @@ func expect(disks []file, writes []checkpoint.DiskWrite) {
 		}
 	}
 }
+
+// Expect does the same for a write that the guest has queued.
+func (f Watched) Expect(offset, n int64) {
+	if d, ok := f.file.(*Disk); ok {
+		d.changes.Expect(d.number, offset, n)
+	}
+}

@@ -35,3 +35,23 @@ func BenchmarkScatteredFailover(b *testing.B) {
 		})
 	}
 }
+
+// The first write's fsync of the change record covers those that are queued behind it.
+func TestQueuedWritesShareAnFsync(t *testing.T) {
+	const queued = 32
+	p := newPair(t, options{ram: MiB, disk: 1024 * GiB})
+	p.protect()
+	p.awaitBase()
+	m := p.a.m
+	m.do(func() {
+		for i := range int64(queued) {
+			r := m.disk.Request()
+			r.Write((i+1)*GiB, 8*KiB)
+			m.disk.Submit(r) // without Wake
+		}
+	})
+	must(p.a.store.Disks()[0].WriteAt(make([]byte, 512), 0))
+	if n := p.a.store.Record().Count(); n != queued+1 {
+		t.Errorf("%d regions are recorded, want %d", n, queued+1)
+	}
+}

@@ -25,6 +25,13 @@ type Zeroer interface {
 // not be zero; see blockfile.NextData.
 type Sparse interface{ NextData(offset int64) int64 }
 
+// Expect tells a File of a write that is queued, if it has such a method. That must not block.
+func Expect(f File, offset, n int64) {
+	if e, ok := f.(interface{ Expect(offset, n int64) }); ok {
+		e.Expect(offset, n)
+	}
+}
+
 // Config describes a disk, whatever device shows it to the guest.
 type Config struct {
 	Index    int  // the disk's number, as in Output.DiskWritten
