@@ -32,16 +32,18 @@ func (w *Writeback) Wrote(f *os.File, n int) error {
 // Flusher is a Writeback that also flushes the device's write cache, which a guest's next flush would otherwise have to
 // do. The zero value is ready.
 type Flusher struct {
+	// Batch is the least number of bytes between two flushes.
+	Batch int
+
 	writeback Writeback
 	pending   int
 	fastest   time.Duration // of the flushes so far
-	batch     int           // bytes between flushes, while these are quick
 	from, to  int64         // the newest contiguous range of WroteAt that is still cached
 }
 
 // Wrote is like Writeback.Wrote.
 func (w *Flusher) Wrote(f *os.File, n int) error {
-	if w.pending += n; w.pending < max(w.batch, flushBytes(w.fastest)) {
+	if w.pending += n; w.pending < max(w.Batch, flushBytes(w.fastest)) {
 		return w.writeback.Wrote(f, n)
 	}
 	began := time.Now()
@@ -50,7 +52,6 @@ func (w *Flusher) Wrote(f *os.File, n int) error {
 		err = unix.Fdatasync(int(f.Fd()))
 	}
 	took := time.Since(began)
-	w.batch = nextBatch(w.batch, took)
 	w.writeback, w.pending, w.fastest = Writeback{}, 0, min(took, cmp.Or(w.fastest, took))
 	return os.NewSyscallError("fdatasync", err)
 }
@@ -73,13 +74,4 @@ func (w *Flusher) WroteAt(f *os.File, offset int64, n int) error {
 // flushBytes grows with the latency of a flush, so that hard disks and file servers keep their throughput.
 func flushBytes(latency time.Duration) int {
 	return min(max(1, int(latency.Milliseconds()))*writebackBytes, steadyBytes)
-}
-
-// nextBatch flushes less often as long as a flush is too short to delay a guest noticeably.
-func nextBatch(batch int, took time.Duration) int {
-	const quick, most = 2 * time.Millisecond, 8 << 20
-	if took > quick {
-		return batch / 2
-	}
-	return min(2*max(batch, writebackBytes), most)
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -40,18 +39,16 @@ func TestSequentialWritesLeaveThePageCache(t *testing.T) {
 	}
 }
 
-func TestQuickFlushesBecomeRare(t *testing.T) {
-	batch, flushes := 0, 0
-	for written := 0; written < 512<<20; written += batch {
-		batch, flushes = nextBatch(batch, time.Millisecond), flushes+1
+func TestFlusherFillsItsBatch(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "f"))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if flushes > 70 {
-		t.Errorf("%d flushes for 512 MiB", flushes)
-	}
-	for range 4 {
-		batch = nextBatch(batch, 5*time.Millisecond)
-	}
-	if batch > writebackBytes {
-		t.Errorf("%d bytes between flushes that delay guests", batch)
+	defer f.Close()
+	w := Flusher{Batch: 4 * writebackBytes}
+	for i := 1; i <= 4; i++ {
+		if err := w.Wrote(f, writebackBytes); err != nil || (w.pending == 0) != (i == 4) {
+			t.Errorf("write %d: %d bytes are not flushed, %v", i, w.pending, err)
+		}
 	}
 }
