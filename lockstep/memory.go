@@ -25,7 +25,8 @@ type memorySync struct {
 	copy    *memoryCopy       // nil: none is in progress
 	discard bool              // the replica has lost pages of a copy, and forgets them with the next epoch without memory
 	lease   time.Duration     // when the daemon's request for the memory expires
-	restart time.Duration     // the same for its request to keep the guest mirrored
+	restart time.Duration     // the same for its request to restart the guest
+	mirror  time.Duration     // and to keep it mirrored until then
 }
 
 // requested reports that the daemon wants the memory on the replica, for a switchover.
@@ -37,7 +38,7 @@ func (m *memorySync) complete() bool { return !m.off && m.copy == nil }
 // mirrorReason says why the guest should be mirrored; "": it should not.
 func (m *memorySync) mirrorReason(now time.Duration) string {
 	switch {
-	case now < m.restart:
+	case now < m.mirror:
 		return "it is about to restart on its mirror"
 	case m.requested(now):
 	case m.e.core.Assignment().Spec.Mode == pact.Mirror:
@@ -240,7 +241,8 @@ func (m *memorySync) facts(now time.Duration) (all []link.Fact) {
 	}
 	if now < m.restart {
 		all = append(all, link.Fact{Kind: link.FactRestart, Host: s.party.Host})
-	} else if m.e.core.Mirrored() && m.requested(now) {
+	}
+	if m.e.core.Mirrored() && m.requested(now) && now >= m.mirror {
 		all = append(all, link.Fact{Kind: link.FactSwitchover, Host: s.party.Host})
 	}
 	return all

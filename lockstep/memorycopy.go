@@ -116,7 +116,7 @@ func (l lister) Diff(_ int, _ []byte, pages []uint32) uint64 {
 }
 
 func (c *memoryCopy) prepare(capture *vmm.Capture) {
-	capture.Most, capture.Left, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), false, lister{capture, c.rounds.Final}
+	capture.Most, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), lister{capture, c.rounds.Final}
 }
 
 // harvested takes that capture, and reports whether it completes the copy.

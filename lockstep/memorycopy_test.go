@@ -276,3 +276,26 @@ func TestBusyGuestShowsProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestAbandonedRestartRestoresProtection(t *testing.T) {
+	whileCopying(t, 10000, func(t *testing.T, b *stagedBench) {
+		b.untilMode("protected")
+		b.e.PrepareRestart(time.Hour)
+		b.untilMode(link.ModeMirrored)
+		time.Sleep(mirrorLease)
+		b.untilMode("protected")
+		if s := b.status(); s.Fact(link.FactRestart) == nil {
+			t.Error("the next daemon would leave the guest off")
+		}
+	})
+}
+
+func TestForecastIgnoresSkippedRanges(t *testing.T) {
+	var samples []progressSample
+	for i, left := range []uint64{1 << 40, 1030, 1020, 1010, 1000} {
+		samples = append(samples, progressSample{at: time.Duration(i) * time.Second, left: left})
+	}
+	if got := secondsLeft(samples); got != 100 {
+		t.Errorf("%d s, want 100", got)
+	}
+}

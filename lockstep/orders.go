@@ -103,12 +103,16 @@ func (e *Engine) RequestMemory(lease time.Duration) {
 	e.memory.decide(now)
 }
 
-// PrepareRestart keeps the guest mirrored for the time of a lease, and overrides RequestMemory. 0 withdraws the request.
+// mirrorLease is how long a guest stays mirrored for a restart whose daemon has died.
+const mirrorLease = 20 * time.Second
+
+// PrepareRestart reports a pending restart for the time of a lease; 0 withdraws it. While it is repeated, the guest stays mirrored, even against
+// RequestMemory.
 func (e *Engine) PrepareRestart(lease time.Duration) {
 	e.mu.Lock()
 	defer e.unlock()
 	now := e.cfg.Now()
-	e.memory.restart = now + lease
+	e.memory.restart, e.memory.mirror = now+lease, now+min(lease, mirrorLease)
 	e.memory.decide(now)
 }
 

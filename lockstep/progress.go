@@ -88,7 +88,22 @@ func (t *twin) progressStatus(status *link.Status) {
 	seconds := (now - first.at).Seconds()
 	sync.BytesPerSecond = uint64(float64(last.wire-first.wire) / seconds)
 	sync.TakesTurn = sync.TakesTurn && (last.done > first.done || len(p.samples) < progressSamples)
-	if last.left < first.left {
-		sync.SecondsLeft = int64(min(math.Ceil(seconds*float64(last.left)/float64(first.left-last.left)), math.MaxInt32))
+	sync.SecondsLeft = secondsLeft(p.samples)
+}
+
+// secondsLeft returns 0 if it is not known. It ignores the best interval, in which terabytes may have been skipped.
+func secondsLeft(samples []progressSample) int64 {
+	var gain, best float64
+	var bestTook time.Duration
+	for i, s := range samples[1:] {
+		step := float64(samples[i].left) - float64(s.left)
+		if gain += step; step > best {
+			best, bestTook = step, s.at-samples[i].at
+		}
 	}
+	if gain <= best {
+		return 0
+	}
+	last := samples[len(samples)-1]
+	return int64(min(math.Ceil((last.at-samples[0].at-bestTook).Seconds()*float64(last.left)/(gain-best)), math.MaxInt32))
 }

@@ -144,7 +144,7 @@ func (g *Guest) filling(now time.Time) *readiness.Filling {
 		if !g.Runs() || p.Host != g.Primary.Host || p.Status == nil || p.Status.Role != link.RolePrimary || p.Status.SyncTotal == 0 {
 			continue
 		}
-		f := &readiness.Filling{Done: p.Status.SyncDone, Total: p.Status.SyncTotal}
+		f := &readiness.Filling{Done: p.Status.SyncDone, Total: p.Status.SyncTotal, Sync: p.Status.Sync}
 		if i := slices.IndexFunc(p.Status.Facts, func(o link.Fact) bool { return o.Kind == link.FactStream }); i >= 0 {
 			f.For = now.Sub(p.Status.Facts[i].Since.Time)
 		}

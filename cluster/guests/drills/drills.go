@@ -69,7 +69,7 @@ func Check(a pact.Assignment, r drill.Request) (drill.Setup, error) {
 		return s, fmt.Errorf("%w: it is %s, and a drill needs its replica", refusal.ErrUnprotected, a.Mode)
 	}
 	if a.Mirrored && r.CompareSeconds > 0 {
-		return s, fmt.Errorf("%w: the guest is mirrored, so a drill boots it and can't compare its responses: omit --compare, or change its mode to checkpoints", refusal.ErrRefused)
+		return s, fmt.Errorf("%w: the guest is mirrored, so a drill boots it and can't compare its responses: omit --compare, or try again when it is protected in checkpoints mode", refusal.ErrRefused)
 	}
 	return s, nil
 }

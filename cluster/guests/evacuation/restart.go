@@ -27,22 +27,20 @@ func (s *Switchover) restart(a pact.Assignment) error {
 		return err
 	}
 	s.e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": "the guest shuts down to restart on its mirror", "to": a.Replica.Host, "reason": s.reason()})
-	return s.followShutdown(a, nil)
+	s.keeper.HandOver(keeper.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fit: func() bool {
+		return s.e.Bars(s.e.p.Tasks.Context(), a, s.request.Purpose) == ""
+	}})
+	return s.followShutdown(a)
 }
 
 func (s *Switchover) reason() string { return cmp.Or(s.request.Why, "an operator requested it") }
 
-// followShutdown keeps the handover's target up to date. A task that has not asked for the restart only waits.
-func (s *Switchover) followShutdown(a pact.Assignment, obstacle error) error {
+// followShutdown keeps the guest mirrored until it is off. A task that has not asked for the restart only waits.
+func (s *Switchover) followShutdown(a pact.Assignment) error {
 	s.task.Commit(shuttingDown)
 	s.progress(0, 0, "shutting it down to restart on "+a.Replica.Host)
 	if s.prepared {
-		h := keeper.Handover{From: a.Primary, Why: s.reason()}
-		if obstacle == nil {
-			h.To = a.Replica
-		}
 		s.lease(link.OrderRestart, restartLease)
-		s.keeper.HandOver(h)
 	}
 	if _, status, _ := s.process.Said(); status.Off == "" && s.keeper.Forced() == "" && s.keeper.Process(a.Primary) != nil {
 		s.copying = time.Now() // the keeper limits the guest's time

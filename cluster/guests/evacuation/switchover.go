@@ -228,6 +228,8 @@ func outcome(before, a pact.Assignment, handsOver bool) (over bool, err error) {
 		return true, errors.New("the guest has shut down, but its mirror could not take over: it starts again where its current disks are")
 	case moved || !a.Runs() || a.Desired != pact.DesiredRunning:
 		return true, ErrStopped
+	case a.Replica != before.Replica && handsOver:
+		return true, fmt.Errorf("%w: the guest restarts on %s instead", ErrReplicaLost, before.Primary.Host)
 	case a.Replica != before.Replica:
 		return true, ErrReplicaLost
 	}
@@ -256,7 +258,7 @@ func (s *Switchover) step(ctx context.Context, a pact.Assignment) error {
 	obstacle := s.check(ctx, a)
 	switch now := time.Now(); {
 	case s.handsOver():
-		return s.followShutdown(a, obstacle)
+		return s.followShutdown(a)
 	case obstacle == nil:
 		s.confirmed = now
 	case s.copy.Latched, now.Sub(s.ordered) < switchAgain: // too late to withdraw

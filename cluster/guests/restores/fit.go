@@ -158,7 +158,7 @@ func MayKeepMemory(a pact.Assignment, host string) error {
 	case !a.Runs():
 		return errors.New("a snapshot with memory needs a running guest: start or resume it, or omit the memory")
 	case a.Mirrored:
-		return errors.New("the guest is mirrored, so its replica holds no memory: omit the memory, or change its mode to checkpoints first")
+		return errors.New("the guest is mirrored, so its replica holds no memory: omit the memory, or try again when it is protected in checkpoints mode")
 	case a.Mode == pact.Protected && host != a.Replica.Host:
 		return fmt.Errorf("the memory of a protected guest is taken from its replica, on %s", a.Replica.Host)
 	}

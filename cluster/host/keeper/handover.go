@@ -10,11 +10,13 @@ import (
 // Handover is the order to shut a guest down and restart it on its mirror.
 type Handover struct {
 	From pact.Party
-	To   pact.Party // zero: the mirror has become unfit, and the guest starts again as after any other stop
+	To   pact.Party
 	Why  string
+	// Fit asks the mirror's host, once the guest is off. If it is not fit, the guest starts again as after any other stop.
+	Fit func() bool
 }
 
-// HandOver begins a handover, or updates its target. It lasts as long as the process From runs the guest.
+// HandOver begins a handover. It lasts as long as the process From runs the guest.
 func (k *Keeper) HandOver(h Handover) {
 	k.handover.Store(&h)
 	k.Nudge()
@@ -43,7 +45,7 @@ func (h *Handover) surrender(stop pact.Command, a pact.Assignment) (pact.Command
 		return stop, false
 	}
 	c := pact.Command{Kind: pact.Surrender, ID: stop.ID + "-h", Guest: stop.Guest, Term: stop.Term, By: stop.By, Reason: h.Why, Planned: true}
-	return c, a.Mirrored && a.Replica == h.To && a.Desired == pact.DesiredRunning
+	return c, a.Mirrored && a.Replica == h.To && a.Desired == pact.DesiredRunning && h.Fit()
 }
 
 // submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.

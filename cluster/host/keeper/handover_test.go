@@ -17,13 +17,14 @@ func TestWhichStopBecomesAHandover(t *testing.T) {
 		"the log is behind":           func() { stop.Term++ },
 		"an operator has stopped it":  func() { a.Desired = pact.DesiredStopped },
 		"it is suspended":             func() { stop.Suspend = true },
-		"the target is unfit":         func() { h.To = pact.Party{} },
+		"the target is unfit":         func() { h.Fit = func() bool { return false } },
+		"another replica":             func() { h.To.Incarnation++ },
 		"a later process":             func() { h.From.Incarnation++ },
 		"another command":             func() { stop.Kind = pact.GoSolo },
 	} {
 		a = pacttest.Guest(pacttest.Protected)
 		a.Mirrored = true
-		stop, h = pact.Command{Kind: pact.Stop, Term: a.Term, By: a.Primary}, Handover{From: a.Primary, To: a.Replica}
+		stop, h = pact.Command{Kind: pact.Stop, Term: a.Term, By: a.Primary}, Handover{From: a.Primary, To: a.Replica, Fit: func() bool { return true }}
 		change()
 		if _, ok := h.surrender(stop, a); ok != (obstacle == "") {
 			t.Errorf("%q: %v", obstacle, ok)

@@ -51,6 +51,7 @@ type GuestFacts struct {
 type Filling struct {
 	Done, Total uint64 // bytes
 	For         time.Duration
+	Sync        *link.Sync // has the primary's own forecast. Until level 5: it may be nil
 }
 
 // percent is at most 99 until all is there, and the guest protected.
@@ -63,6 +64,9 @@ func (f *Filling) percent() float64 {
 
 // left is how long it takes at the rate of the time before; false: nobody can say yet.
 func (f *Filling) left() (time.Duration, bool) {
+	if f.Sync != nil {
+		return time.Duration(f.Sync.SecondsLeft) * time.Second, f.Sync.SecondsLeft > 0
+	}
 	if f.Done == 0 || f.For < time.Second || f.Total < f.Done {
 		return 0, false
 	}

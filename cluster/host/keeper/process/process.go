@@ -51,10 +51,11 @@ type Process struct {
 
 	shutdownAsked atomic.Pointer[time.Time] // when the guest's agent was told to shut it down; nil: never
 
-	mu     sync.Mutex
-	proc   *os.Process // by a descriptor, so that a number that was given away does no harm
-	hello  *link.Hello
-	status *link.Status
+	mu       sync.Mutex
+	proc     *os.Process // by a descriptor, so that a number that was given away does no harm
+	hello    *link.Hello
+	status   *link.Status
+	statusAt time.Time
 	// protected: it has been half of a protected pair
 	protected bool
 	conn      *link.Conn

@@ -81,7 +81,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 			p.events(Said{p})
 		case m.Status != nil:
 			p.mu.Lock()
-			p.status = m.Status
+			p.status, p.statusAt = m.Status, time.Now()
 			m.Status.Dump = p.dumped(m.Status.Dump)
 			m.Status.Backup = p.backedUp(m.Status.Backup)
 			m.Status.RecentBackups = p.recentBackups
@@ -218,4 +218,11 @@ func (p *Process) Answer(a link.Answer) {
 	p.answers = append(p.answers, a)
 	p.mu.Unlock()
 	p.wake()
+}
+
+// StatusAge is how long ago the process has sent its status.
+func (p *Process) StatusAge() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.statusAt)
 }

@@ -238,7 +238,7 @@ func busy(guests []console.Guest, hosts ...string) string {
 		case !slices.ContainsFunc(hosts, func(h string) bool { return slices.Contains(g.Spec.Hosts, h) }):
 		case g.Assignment.IsTrial():
 			return fmt.Sprintf("guest %s from another qualification still exists", g.Name)
-		case g.State == "syncing" || g.Assignment.Degraded() && g.Spec.MirrorAfterMS == 0: // a fallback can last
+		case g.State == "syncing" || g.Assignment.AwaitsMemory():
 			return fmt.Sprintf("the replica of guest %s is synchronizing", g.Name)
 		}
 	}
