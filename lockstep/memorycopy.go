@@ -23,6 +23,7 @@ type memoryCopy struct {
 	rounds  precopy.Rounds
 	batches precopy.Batches
 	rest    *time.Timer
+	now     time.Duration // as of the last acknowledgement, count or end of a rest. Reading the clock for each decision would slow replies
 
 	harvestDue bool // the fill has no pages left
 	stopped    bool // the throttle stops the vCPUs now
@@ -50,7 +51,7 @@ func (c *memoryCopy) active() bool {
 func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttles() }
 
 func (c *memoryCopy) batchDue() bool {
-	return c.active() && c.batches.Due(c.e.cfg.Now(), c.throttles()) && c.fill.BatchReady()
+	return c.active() && c.batches.Due(c.now, c.throttles()) && c.fill.BatchReady()
 }
 
 // left is the number of pages that the replica lacks, roughly.
@@ -68,7 +69,7 @@ func (c *memoryCopy) count(now time.Duration) {
 	if c.e.capturing || c.rounds != rounds { // a pause may have taken some of them
 		return
 	}
-	c.countedAt, c.dirty = now, dirty
+	c.now, c.countedAt, c.dirty = max(c.now, now), now, dirty
 	c.rounds.Counted(c.sent, c.left())
 }
 
@@ -88,6 +89,7 @@ func (c *memoryCopy) load(ep *epoch, spoke bool) {
 
 // acked is called after an epoch has left the flight.
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
+	c.now = now
 	inFlight := 0
 	for _, o := range c.e.twin.flight.epochs {
 		if o.source == c.fill {
@@ -95,8 +97,15 @@ func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
 		}
 	}
 	if rest := c.batches.Acked(now, took, ep.source == c.fill, inFlight); rest > 0 {
-		callAfter(&c.rest, rest, c.e.lockAndKick)
+		callAfter(&c.rest, rest, c.rested)
 	}
+}
+
+func (c *memoryCopy) rested() {
+	c.e.mu.Lock()
+	defer c.e.mu.Unlock()
+	c.now = c.e.cfg.Now()
+	c.e.kick()
 }
 
 // lister is a vmm.Differ that keeps a capture from copying its pages, unless they are the last few.

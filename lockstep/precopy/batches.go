@@ -25,8 +25,9 @@ type Batches struct {
 	outputAt time.Duration
 	heldAt   time.Duration // since when a reply waits behind batches; 0: none does
 	restTo   time.Duration
-	credit   int // pages that the guest's disk writes have earned the copy
-	earned   int // the same, of the last epoch
+	applying bool // the replica applies a batch after its acknowledgement, which delays the next epoch too
+	credit   int  // pages that the guest's disk writes have earned the copy
+	earned   int  // the same, of the last epoch
 }
 
 // Pages is the size of the next batch.
@@ -64,7 +65,7 @@ func (b *Batches) Output(now time.Duration) {
 }
 
 // Acked takes the time for which an epoch has occupied the stream, and the number of batches that are still in flight. It returns the length of
-// a rest that begins, or 0.
+// a rest that begins or grows, or 0.
 func (b *Batches) Acked(now, took time.Duration, withBatch bool, inFlight int) (rest time.Duration) {
 	if b.inFlight = inFlight; b.rtt == 0 || took < b.rtt {
 		b.rtt = took
@@ -72,10 +73,15 @@ func (b *Batches) Acked(now, took time.Duration, withBatch bool, inFlight int) (
 	if withBatch {
 		b.resize(now, took)
 	}
-	if inFlight == 0 && b.heldAt != 0 {
+	switch {
+	case inFlight == 0 && b.heldAt != 0:
 		rest = min(restFactor*(now-b.heldAt), maxRest)
 		b.heldAt, b.restTo = 0, now+rest
+	case b.applying && !withBatch && now-took < b.restTo:
+		rest = max(min(b.restTo-now+(1+restFactor)*(took-b.rtt), maxRest), 0)
+		b.restTo = now + rest
 	}
+	b.applying = withBatch
 	return rest
 }
 
