@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math/bits"
 	"slices"
 	"strconv"
 	"time"
@@ -114,6 +115,10 @@ func (e *engine) takeMemory(whole bool) (pageSet, [pages]*event) {
 		m.uncopied |= taken
 		if taken = m.uncopied; !e.w.one(4) {
 			taken &= pageSet(e.w.rng.Uint32())
+		}
+		if bad := taken & e.p.machine.memory.bad; bad != 0 { // reading them faults
+			taken &^= bad
+			e.damaged(bits.TrailingZeros8(uint8(bad)), false)
 		}
 		if m.uncopied &^= taken; m.uncopied == 0 {
 			m.memory = fullMemory
