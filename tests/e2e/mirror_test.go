@@ -274,7 +274,7 @@ func (m *mirrored) shapeLink(host, rate, queue string) (lift func()) {
 func (m *mirrored) fallsBack() {
 	m.guest("set", "--on-slow-replica", "mirror=1s")
 	before := m.setMode(pact.Checkpoints)
-	lift := m.limitLink("b", "80mbit")
+	lift := m.shapeLink("b", "10mbit", "256k") // a simulated vCPU writes about 50 Mbit/s
 	m.dirty(50000)
 	m.awaitFact(link.FactFallback)
 	m.until("the fallback", func(g *console.Guest) bool { return g.State == link.ModeMirrored })
