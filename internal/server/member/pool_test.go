@@ -33,7 +33,7 @@ type hospital struct {
 
 func (h *hospital) host(m *machine) {
 	n := int(m.cfg.Name[1] - '0')
-	m.cfg.Placement = config.Placement{Room: []string{"north", "south"}[n%2], MemoryMiB: int64(h.copies) << 10}
+	m.cfg.Placement = config.Placement{Room: []string{"north", "south"}[n%2], MemoryMiB: int64(h.copies) * 1374} // a guest of 700 MiB with its process and buffers
 	m.cfg.Program = []string{h.installed}
 	h.hosts[m.cfg.Name] = m
 	h.hurry(m)
@@ -224,7 +224,7 @@ func TestALifeOfAPool(t *testing.T) {
 		h.says(h.order("guest create dc1"+machine+"700M --rooms 2"), "guest dc1 stays without a replica: placement only advises until `pollux placement on`")
 		h.order("placement on --patience 1s")
 		h.order("guest create dc2" + machine + "700M --apart dc1")
-		for n := 3; n <= guests; n++ { // with its process and delta cache each takes 1 GiB
+		for n := 3; n <= guests; n++ {
 			h.order(fmt.Sprintf("guest create g%02d%s700M", n, machine))
 		}
 		p, s := h.rests(0, nil)
@@ -235,7 +235,7 @@ func TestALifeOfAPool(t *testing.T) {
 		h.tells("placement plan", "north", "enough capacity", "placement is on", "no pending steps")
 		h.tells("status", "After the loss of any one host there is capacity for a new replica of each of its guests.")
 		for line, want := range map[string]string{
-			"guest create big" + machine + fmt.Sprint(copies+1, "G"):    "not enough memory (h1, ",
+			"guest create big" + machine + fmt.Sprint(2*copies, "G"):    "not enough memory (h1, ",
 			"guest create odd" + machine + "1M --label gold":            "the rule (any host with gold) allows 0",
 			"guest create odd" + machine + "1M --among h1,h9":           "h9, which is not a host",
 			"guest create odd" + machine + "1M --net bridge=no-such-br": "no bridge",
