@@ -187,7 +187,7 @@ func (p *process) openRoles() {
 		},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
 		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil); p.plugs.forgetEpochs() }, End: p.end, Log: p.log,
-		Save: p.save, Resumes: p.cfg.Resumes,
+		Save: p.save, Resumes: p.cfg.Resumes, Replay: func(g link.Gap) { p.control.say(link.Message{Gap: &g}) },
 	})
 }
 

@@ -49,6 +49,8 @@ type Message struct {
 	Proposal *pact.Command `json:"proposal,omitempty"`
 	// Status is sent after every change and a few times a second.
 	Status *Status `json:"status,omitempty"`
+	// Gap is sent once when a replica has resumed the guest. The daemon replays the frames that it has captured in that time.
+	Gap *Gap `json:"gap,omitempty"`
 }
 
 // Answer is the outcome of a proposal.

@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -50,12 +51,16 @@ func (m *fakeMachine) LoadState([]byte) error       { return m.load() }
 func (m *fakeMachine) Start() error                 { m.started = true; return nil }
 func (m *fakeMachine) Stop() error                  { return nil }
 func (m *fakeMachine) AdvanceClock(d time.Duration) { m.clock += d }
-func (m *fakeMachine) Inject(_ int, frame []byte)   { m.injected = append(m.injected, string(frame)) }
-func (m *fakeMachine) MACs() []net.HardwareAddr     { return nil }
-func (m *fakeMachine) RAM() *memory.RAM             { return m.ram }
-func (m *fakeMachine) RequestPause()                {}
-func (m *fakeMachine) SetDirtyLogging(bool) error   { return nil }
-func (m *fakeMachine) OnReceive(func(int, []byte))  {}
+func (m *fakeMachine) Replay(frames []vmm.Frame) {
+	for _, f := range frames {
+		m.injected = append(m.injected, string(f.Data))
+	}
+}
+func (m *fakeMachine) MACs() []net.HardwareAddr    { return nil }
+func (m *fakeMachine) RAM() *memory.RAM            { return m.ram }
+func (m *fakeMachine) RequestPause()               {}
+func (m *fakeMachine) SetDirtyLogging(bool) error  { return nil }
+func (m *fakeMachine) OnReceive(func(int, []byte)) {}
 func (m *fakeMachine) Emit(_ int, frame []byte) error {
 	if m.emitted != nil {
 		m.emitted(string(frame))

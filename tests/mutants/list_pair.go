@@ -210,10 +210,11 @@ func roles() []Mutant {
 		{
 			Name: "what the old primary's network card had taken is lost",
 			File: "dataplane/roles/replica.go",
-			There: `	if i != nil {
-		for _, f := range i.Received`,
-			Wrong: `	if i != nil && !mistaken {
-		for _, f := range i.Received`,
+			There: `	r.cfg.Machine.Replay(forwarded)`,
+			Wrong: `	if mistaken {
+		forwarded = nil
+	}
+	r.cfg.Machine.Replay(forwarded)`,
 			Package: "./dataplane/roles", Run: "^TestOutputFollowsTheMarker$",
 		},
 		{

@@ -407,6 +407,7 @@ func (n *Net) activate() error {
 	if n.parking {
 		n.parking = false // what is parked goes first, when the queue is looked at
 	} else {
+		n.forgetParked()
 		n.drainStale()
 	}
 	for i := range n.pairs {
@@ -419,8 +420,7 @@ func (n *Net) activate() error {
 }
 
 func (n *Net) suspend() {
-	n.parking = false
-	n.forgetParked()
+	n.parking = false // the parked frames stay, in case Park follows
 	n.updatePolling()
 }
 

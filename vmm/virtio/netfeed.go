@@ -11,7 +11,7 @@ func (n *Net) SetFed(on bool) { n.fed = on }
 // host: one that makes no sense, or that this guest's driver does not expect, is dropped. The device lock is held.
 func (n *Net) Feed(frame []byte) {
 	pair, ok := n.pairFor(frame)
-	if !ok || !n.fed || n.parkedBytes+len(frame) > fedBytes {
+	if !ok || !n.running() || !n.fed || n.parkedBytes+len(frame) > fedBytes {
 		return
 	}
 	n.pairs[pair].parked = append(n.pairs[pair].parked, parkedFrame{frame, true})

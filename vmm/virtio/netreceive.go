@@ -12,7 +12,7 @@ import (
 // expect, is dropped. The observer does not hear of it. The device lock is held.
 func (n *Net) Inject(frame []byte) bool {
 	pair, ok := n.pairFor(frame)
-	if !ok {
+	if !ok || !n.running() {
 		return false
 	}
 	ok, _, err := n.deliver(&n.queues[2*pair], frame)
@@ -24,10 +24,25 @@ func (n *Net) Inject(frame []byte) bool {
 	return ok
 }
 
+// Replay empties the tap of a restored NIC, and queues frames that another host has received. The activation delivers them, followed by
+// whatever has reached the tap meanwhile. The device lock is held.
+func (n *Net) Replay(frames [][]byte) {
+	if n.active || n.status&statusDriverOK == 0 || n.plug() != nil { // the activation reports a broken tap
+		return
+	}
+	n.drainTap()
+	n.parking = true
+	for _, f := range frames {
+		if pair, ok := n.pairFor(f); ok {
+			n.keep(&n.pairs[pair], f, false)
+		}
+	}
+}
+
 // pairFor finds the queue pair for a frame that does not come from the tap; false: the guest can't have it.
 func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
 	h, err := checkFrame(frame, 1)
-	if err != nil || !n.running() || h.needs(false)&^n.offloads != 0 {
+	if err != nil || h.needs(false)&^n.offloads != 0 {
 		return 0, false
 	}
 	if pair = int(h.buffers); pair >= n.used || !n.queues[2*pair].enabled {
@@ -120,9 +135,12 @@ func (n *Net) take(i int, frame []byte) []byte {
 
 // drainStale drops what came before anybody was there to have it.
 func (n *Net) drainStale() {
-	if !n.active || n.fed {
-		return
+	if n.active && !n.fed {
+		n.drainTap()
 	}
+}
+
+func (n *Net) drainTap() {
 	for i := range n.used {
 		for range staleMax {
 			if f, err := n.readTap(i); f == nil || err != nil {

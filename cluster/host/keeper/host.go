@@ -27,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/host/power"
+	"github.com/pollux-ha/pollux/cluster/host/standby"
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/host/watch"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -77,6 +78,7 @@ type Outlook struct {
 type Host struct {
 	Parts
 	processes *process.Host
+	standby   *standby.Buffer
 	node      atomic.Pointer[consensus.Node] // nil before Begin
 	cluster   string                         // its ID
 	events    *audit.Log
@@ -98,7 +100,7 @@ type Host struct {
 
 // New makes a Host that keeps nothing yet.
 func New(p Parts) *Host {
-	return &Host{Parts: p, processes: process.NewHost(p.Config, p.Log), keepers: map[string]*Keeper{}}
+	return &Host{Parts: p, processes: process.NewHost(p.Config, p.Log), standby: standby.New(p.Config, p.Log), keepers: map[string]*Keeper{}}
 }
 
 // Adopt takes up the processes of an earlier daemon. Before that nobody may be told that a process has ended.
@@ -126,6 +128,7 @@ func (h *Host) Begin(node *consensus.Node, cluster string, events *audit.Log) {
 	h.node.Store(node)
 	h.Tasks.Begin(func() { h.processes.KeepCertificates(h.Tasks.Context()) })
 	h.Tasks.Begin(h.findLeftovers)
+	h.Tasks.Begin(func() { h.standby.Run(h.Tasks.Context(), node.GuestsOf) })
 }
 
 // guest returns a guest's assignment as this host's log has it. It is false before Begin, too.
@@ -214,6 +217,7 @@ func (h *Host) Changed(a pact.Assignment, exists bool) bool {
 		}
 		k = h.Keeper(a.Guest)
 	}
+	h.standby.Refresh()
 	for _, p := range k.Processes() {
 		h.forward(p)
 	}

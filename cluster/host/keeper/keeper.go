@@ -600,6 +600,8 @@ func (k *Keeper) tellFrom(e any) {
 	switch e := e.(type) {
 	case process.Asks:
 		k.ask(e.Process, e.Command)
+	case link.Gap:
+		k.host.standby.Replay(k.host.Tasks.Context(), k.Guest, e)
 	case process.Ready:
 		// The loop may be at a disk that hangs, and what the process says next be a proposal.
 		k.host.forward(e.Process)

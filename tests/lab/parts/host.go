@@ -10,7 +10,7 @@ import (
 )
 
 // HostModules are what a lab host's kernel needs to run Pollux, besides the drivers of its hardware.
-var HostModules = []string{"ext4", "crc32c_generic", "loop", "tun", "bridge", "veth"}
+var HostModules = []string{"ext4", "crc32c_generic", "loop", "tun", "bridge", "veth", "sch_ingress", "cls_u32", "act_mirred"}
 
 // Host is what goes into a lab host's initial RAM disk.
 type Host struct {

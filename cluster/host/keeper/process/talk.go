@@ -90,6 +90,8 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 			p.events(Said{p})
 		case m.Proposal != nil:
 			p.events(Asks{p, *m.Proposal})
+		case m.Gap != nil:
+			p.events(*m.Gap)
 		}
 	}
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // modules are what Pollux needs of an emulated host's kernel, besides the drivers of its hardware.
-var modules = []string{"tun", "bridge", "veth"}
+var modules = []string{"tun", "bridge", "veth", "sch_ingress", "cls_u32", "act_mirred"}
 
 // Parts are what an emulated host is made of: what the distribution's packages have installed on this machine.
 type Parts struct {

@@ -1,0 +1,118 @@
+package e2e
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
+	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+)
+
+// idleClients each increment a counter of their own when told to.
+type idleClients struct {
+	t     *testing.T
+	conns []*net.TCPConn
+	count int
+}
+
+func (c *idleClients) ask() {
+	c.count++
+	for i, conn := range c.conns {
+		_, err := fmt.Fprintf(boundedConn{conn}, "INCR idle%d\r\n", i)
+		uplinktest.Must(c.t, err)
+	}
+}
+
+// awaitReplies returns the number of retransmissions so far.
+func (c *idleClients) awaitReplies() (retransmitted uint32) {
+	for i, conn := range c.conns {
+		if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != fmt.Sprintf(":%d\r\n", c.count) {
+			c.t.Fatalf("client %d, request %d: %q, %v", i, c.count, reply, err)
+		}
+		raw, err := conn.SyscallConn()
+		uplinktest.Must(c.t, err)
+		uplinktest.Must(c.t, raw.Control(func(fd uintptr) {
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			uplinktest.Must(c.t, err)
+			retransmitted += info.Total_retrans
+		}))
+	}
+	return retransmitted
+}
+
+// Requests that a switch floods to the replica's host after a power cut are answered without a retransmission.
+func TestRequestsDuringFailover(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	const (
+		clients  = 100    // more than the ledger has receive buffers
+		rtoMinMs = 60_000 // so that only a lost request is retransmitted
+	)
+	must := func(err error) { t.Helper(); uplinktest.Must(t, err) }
+	stage := newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second})
+	newAccessPort(t, 20)
+	access := uplinktest.Find(t, "access").Attrs().Index
+	mac, _ := net.ParseMAC(vlanGuestMAC)
+	must(netlink.NeighSet(&netlink.Neigh{LinkIndex: access, State: netlink.NUD_PERMANENT, IP: testbed.LAN.Address(10), HardwareAddr: mac}))
+	must(netlink.RouteAdd(&netlink.Route{LinkIndex: access, Dst: netlink.NewIPNet(testbed.LAN.Address(10)), RtoMin: rtoMinMs, RtoMinLock: true}))
+	s := &sleeper{t: t, stage: stage, name: demo.GuestName}
+	s.must("", "create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--disk", "size=16M",
+		"--net", "bridge=lan,vlan=20,queues=2,mac="+vlanGuestMAC, "--cmdline", "ip=10.77.0.10/24", "--start")
+	s.protected()
+	s.must("", "set", "--add-net", "lan,vlan=40")
+	awaitDevices(t, stage)
+	c := &idleClients{t: t}
+	for range clients {
+		conn, err := net.DialTimeout("tcp4", demo.GuestAddress, waitLimit)
+		must(err)
+		defer conn.Close()
+		c.conns = append(c.conns, conn.(*net.TCPConn))
+	}
+
+	powerCut := func(when string) (host string) {
+		g, err := stage.AwaitWhole(t.Context())
+		must(err)
+		s.await("the replica's host captured frames", func(*console.Guest) bool { return captures(t, stage.Node(g.Replica)) })
+		c.ask()
+		before := c.awaitReplies()
+		stage.Ignore(g.Primary, true)
+		must(stage.Node(g.Primary).Cut(testbed.Silent))
+		c.ask()
+		must(stage.Node(g.Primary).PowerOff())
+		if n := c.awaitReplies() - before; n > 0 {
+			t.Fatalf("%s: %d of %d requests were retransmitted", when, n, clients)
+		}
+		s.await("the new primary stopped capturing", func(*console.Guest) bool { return !captures(t, stage.Node(g.Replica)) })
+		return g.Primary
+	}
+
+	replica := stage.Node(s.protected().Replica)
+	must(replica.KillDaemon(t.Context()))
+	s.await("the capture ended with its daemon", func(*console.Guest) bool { return !captures(t, replica) })
+	must(replica.Start())
+	off := powerCut("after a daemon crash")
+
+	must(stage.Node(off).Mend())
+	must(stage.Reunite(t.Context(), off))
+	must(stage.Switchover(t.Context()))
+	must(stage.SetMode(t.Context(), pact.AlwaysLockstep))
+	powerCut("in lockstep after a switchover")
+}
+
+// captures reports whether a host has packet sockets.
+func captures(t *testing.T, host *demo.Node) bool {
+	sockets, err := host.Exec(t.Context(), "", "cat", "/proc/net/packet")
+	uplinktest.Must(t, err)
+	return strings.Contains(strings.TrimSpace(sockets), "\n")
+}
