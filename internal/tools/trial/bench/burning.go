@@ -30,10 +30,10 @@ func (p *burning) loads(s *stage) []Load {
 
 func (p *burning) rows() []Row {
 	const name = "computing, small working set"
-	r := p.rate.wall.row("P2a", name, "iterations/s").toReach(burnTarget).
+	r := p.rate.wall.rateRow("P2a", name, "iterations/s").toReach(burnTarget).
 		noted("one vCPU in a loop; it shares the CPUs with the replica, the daemons and other processes")
 	r.Phases = p.last
-	return []Row{r, p.rate.cpu.row("P2a", name+", by processor time", "iterations/s").noted(byProcessorTime)}
+	return []Row{r, p.rate.cpu.rateRow("P2a", name+", by processor time", "iterations/s").noted(byProcessorTime)}
 }
 
 const byProcessorTime = "per second of CPU time of the primary's data-plane process: the overhead on the primary when it gets less than a full CPU"

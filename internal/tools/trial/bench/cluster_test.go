@@ -9,7 +9,7 @@ import (
 // Takeovers that cost an election are told apart from those that the target is for.
 func TestTakeoverRows(t *testing.T) {
 	strike := func(leader string, ms float64) demo.Strike {
-		return demo.Strike{Host: "a", HitPrimary: true, RaftLeader: leader, TakeoverMs: ms, PhasesUs: map[string]float64{"detect": 1000, "decide": 2000}}
+		return demo.Strike{Host: "a", HitPrimary: true, RaftLeader: leader, TakeoverMs: ms / 2, WaitMs: ms, PhasesUs: map[string]float64{"detect": 1000, "decide": 2000}}
 	}
 	missed := strike("w", 999)
 	missed.HitPrimary = false
@@ -35,6 +35,18 @@ func TestTakeoverRows(t *testing.T) {
 		if r.Case == "kill, with an election" {
 			t.Errorf("%+v", r)
 		}
+	}
+}
+
+func TestBaselineIsTheHigherOfBeforeAndAfter(t *testing.T) {
+	var tape tape
+	p := tape.pair()
+	for _, solo := range []samples{{90, 100, 500}, {60}, {80}, {70}} {
+		*p.solo = append(*p.solo, solo...)
+		tape.cut()
+	}
+	if got := tape.baseline(p.solo); got != 80 {
+		t.Errorf("got %v, want the median of 100, 80 and 80", got)
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 
 // crossing is P11: the link between the guest's hosts is long, and its clients are as near as ever.
 type crossing struct {
+	tape    *tape
 	b       *bench
 	missing error // why this machine can't make a link longer
 	near    crowds
@@ -40,7 +41,7 @@ type crowds struct{ one, fifty *samples }
 func newCrowds(t *tape) crowds { return crowds{one: t.samples(), fifty: t.samples()} }
 
 func newCrossing(b *bench, t *tape) probe {
-	p := &crossing{b: b, near: newCrowds(t)}
+	p := &crossing{b: b, tape: t, near: newCrowds(t)}
 	for _, trip := range []time.Duration{100 * time.Microsecond, time.Millisecond, 5 * time.Millisecond, 20 * time.Millisecond} {
 		p.far = append(p.far, distance{trip: trip, crowds: newCrowds(t)})
 	}
@@ -143,16 +144,16 @@ func (p *crossing) rows() (rows []Row) {
 	for _, clients := range []struct {
 		name  string
 		count float64
-		of    func(crowds) samples
+		of    func(crowds) *samples
 	}{
-		{"one client", 1, func(c crowds) samples { return *c.one }},
-		{"50 clients", 50, func(c crowds) samples { return *c.fifty }},
+		{"one client", 1, func(c crowds) *samples { return c.one }},
+		{"50 clients", 50, func(c crowds) *samples { return c.fifty }},
 	} {
-		alone := clients.of(p.near).median()
+		alone := p.tape.baseline(clients.of(p.near))
 		for _, l := range p.far {
 			// A client that waits one round trip longer for each reply does this part of its requests.
 			best := 1 / (1 + alone*l.trip.Seconds()/clients.count)
-			rows = append(rows, row(crossingID, fmt.Sprintf("SET, %s, round trip of %s ms more", clients.name, number(milliseconds(l.trip))), "1/s", clients.of(l.crowds)).
+			rows = append(rows, row(crossingID, fmt.Sprintf("SET, %s, round trip of %s ms more", clients.name, number(milliseconds(l.trip))), "1/s", *clients.of(l.crowds)).
 				against(alone).toReach(round(crossingTarget*best)).
 				noted("clients run in a closed loop. Only the replication link is delayed. The target is %s of the unprotected throughput with that round trip added to each reply", number(crossingTarget)))
 		}

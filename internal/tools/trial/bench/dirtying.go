@@ -65,16 +65,16 @@ func (p *dirtying) loads(s *stage) []Load {
 
 func (p *dirtying) rows() []Row {
 	name := fmt.Sprintf("%d pages/s, %d bytes changed", dirtyRate, dirtyBytes)
-	measured := p.rate.wall.row("P2c", name+", as measured", "iterations/s").
+	measured := p.rate.wall.rateRow("P2c", name+", as measured", "iterations/s").
 		noted("loop iterations between the writes")
 	measured.Phases = p.last
-	rows := []Row{measured, p.rate.cpu.row("P2c", name+", as measured, by processor time", "iterations/s").noted(byProcessorTime)}
+	rows := []Row{measured, p.rate.cpu.rateRow("P2c", name+", as measured, by processor time", "iterations/s").noted(byProcessorTime)}
 	fault, err := faultCost(p.b.count(60, 20))
 	if err != nil {
 		p.b.tell("the cost of a write fault: %v", err)
 		return rows
 	}
-	cost, faults, solo := fault.median(), p.faults.median(), p.rate.wall.solo.median()
+	cost, faults, solo := fault.median(), p.faults.median(), p.rate.wall.baseline()
 	rows = append(rows, row("P2c", "write fault of a watched page, alone", "us", fault).
 		noted("time of a write to a tracked page minus that of a write to an untracked page: the inherent cost of KVM's dirty log"))
 	var without samples

@@ -113,9 +113,11 @@ func fillOnce(ctx context.Context, memoryBytes uint64) (f filled, err error) {
 		return f, err
 	}
 
-	for range 20 {
-		if err := t.work(ctx, &f.alone); err != nil {
-			return f, err
+	for _, w := range []*work{{}, &f.alone} { // the first round is a warm-up
+		for range 20 {
+			if err := t.work(ctx, w); err != nil {
+				return f, err
+			}
 		}
 	}
 	before, err := t.spent()
@@ -130,6 +132,11 @@ func fillOnce(ctx context.Context, memoryBytes uint64) (f filled, err error) {
 		return f, err
 	}
 	f.spent = after - before
+	again, err := t.sendPlainly(ctx)
+	if err != nil {
+		return f, err
+	}
+	f.plain = transfer{min(f.plain.took, again.took), min(f.plain.spent, again.spent)}
 	return f, t.compare(ctx)
 }
 

@@ -77,14 +77,14 @@ func (p *flushing) rows() []Row {
 	var rows []Row
 	for _, k := range p.patterns {
 		name := fmt.Sprintf("writes of %d bytes %s, each with a FLUSH", flushBytes, k.name)
-		r := k.rate.wall.row("P10", name, "1/s").toReach(flushTarget).
+		r := k.rate.wall.rateRow("P10", name, "1/s").toReach(flushTarget).
 			noted("one write at a time; guest, replica and daemons share the CPUs. The disks are files in the cluster directory: " +
 				"the faster a FLUSH is there, the larger the relative overhead")
 		r.Phases = map[string]Phase{"writes per epoch": k.epoch.phase("writes")}
 		for phase, took := range k.last {
 			r.Phases[phase] = took
 		}
-		rows = append(rows, r, k.rate.cpu.row("P10", name+", by processor time", "1/s").noted(byProcessorTime))
+		rows = append(rows, r, k.rate.cpu.rateRow("P10", name+", by processor time", "1/s").noted(byProcessorTime))
 	}
 	return rows
 }

@@ -115,7 +115,7 @@ func (p *serving) rows() []Row {
 	var rows []Row
 	for _, command := range p.commands {
 		rate, cpu := p.rate[command], p.cpu[command]
-		r := rate.row(servingID, command+", redis-benchmark, 50 clients", "1/s").toReach(serveTarget).
+		r := rate.rateRow(servingID, command+", redis-benchmark, 50 clients", "1/s").toReach(serveTarget).
 			noted("guest, replica, daemons and load generator share the CPUs, so the ratio partly reflects CPU time: the \"cpu\" phases give the data-plane time per request")
 		r.Phases = maps.Clone(p.last[command])
 		if r.Phases == nil {

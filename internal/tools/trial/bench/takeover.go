@@ -73,8 +73,8 @@ func takeoverRows(t takeover, result *demo.Result) []Row {
 				k = kinds[2]
 			}
 		}
-		k.took.add(s.TakeoverMs)
-		rest := time.Duration(s.TakeoverMs * float64(time.Millisecond))
+		k.took.add(s.WaitMs)
+		rest := time.Duration(s.WaitMs * float64(time.Millisecond))
 		for name, us := range s.PhasesUs {
 			d := time.Duration(us * float64(time.Microsecond))
 			k.split.add(name, d)
@@ -90,7 +90,7 @@ func takeoverRows(t takeover, result *demo.Result) []Row {
 			continue
 		}
 		r := row("P4", t.about+", "+k.name, "ms", k.took).split(k.split).
-			noted("from the fault to the first client reply; seed %d, %d acknowledged writes, %d lost, %d connections reset; phases: "+
+			noted("the longest wait of any client, including those that ask during the outage; seed %d, %d acknowledged writes, %d lost, %d connections reset; phases: "+
 				"detection since the primary's last heartbeat, Raft, resuming the guest, first outgoing frame, and the remainder", result.Seed, result.Acknowledged, result.LostWrites, result.Resets)
 		if k.target {
 			r = r.atMost(t.target)

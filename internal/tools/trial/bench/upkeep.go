@@ -50,7 +50,7 @@ func (b *bench) upkeep(ctx context.Context) error {
 	defer func() {
 		for _, c := range chores {
 			b.add(row("P12", "replies during "+c.name, "1/s", c.rate).against(c.usualRate.median()).toReach(upkeepTarget).
-				noted("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: an undisturbed period of the same length",
+				noted("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: the higher of the rates before and after",
 					upkeepClients, number(round(c.took.median())), storedBytes/1_000_000))
 			b.add(row("P12", "the longest gap of any client during "+c.name, "ms", c.gap).against(c.usualGap.median()))
 		}
@@ -71,6 +71,10 @@ func (b *bench) upkeep(ctx context.Context) error {
 }
 
 func (c *chore) measure(ctx context.Context, s *demo.Stage, r *history.Recorder, round int) error {
+	before := r.Now()
+	if err := wait(ctx, time.Second); err != nil {
+		return err
+	}
 	begin := r.Now()
 	if _, err := s.Node("w").Command(ctx, "", c.words(round)...); err != nil {
 		return err
@@ -79,12 +83,14 @@ func (c *chore) measure(ctx context.Context, s *demo.Stage, r *history.Recorder,
 	if err := wait(ctx, end-begin); err != nil {
 		return err
 	}
-	note := func(rate, gap *samples, from, to time.Duration) {
-		rate.add(float64(r.Latency(from, to).Replies) / (to - from).Seconds())
-		gap.addTime(r.LongestWait(from, to))
+	after := r.Now()
+	rate := func(from, to time.Duration) float64 {
+		return float64(r.Latency(from, to).Replies) / (to - from).Seconds()
 	}
 	c.took.addTime(end - begin)
-	note(&c.rate, &c.gap, begin, end)
-	note(&c.usualRate, &c.usualGap, end, r.Now())
+	c.rate.add(rate(begin, end))
+	c.gap.addTime(r.LongestWait(begin, end))
+	c.usualRate.add(max(rate(before, begin), rate(end, after)))
+	c.usualGap.addTime(r.LongestWait(end, after))
 	return nil
 }

@@ -33,6 +33,9 @@ type Result struct {
 	// TakeoverMs*: from the fault to the first reply after it, over the faults that hit the primary.
 	TakeoverMsP50 float64 `json:"takeover_ms_p50"`
 	TakeoverMsMax float64 `json:"takeover_ms_max"`
+	// WaitMs*: Strike.WaitMs, over the same faults.
+	WaitMsP50 float64 `json:"longest_wait_ms_p50"`
+	WaitMsMax float64 `json:"longest_wait_ms_max"`
 	// Elections counts the faults that hit the primary and Raft's leader at once: there the takeover
 	// had to wait for an election.
 	Elections int `json:"elections"`
@@ -84,6 +87,8 @@ type Strike struct {
 	// TakeoverMs: the first reply that a client got after the service had stopped; it ends the longest
 	// silence since the fault. Of a damaged page it is the length of that silence: the order comes some time before the damage.
 	TakeoverMs float64 `json:"takeover_ms"`
+	// WaitMs is the longest time from a request to its reply, for any client that asked before or during the outage.
+	WaitMs float64 `json:"longest_wait_ms"`
 	// NewRequestMs: the first reply to a request that was sent when the harm was done.
 	NewRequestMs float64 `json:"new_request_ms"`
 	// SeenMs: the API told of the outcome.
@@ -121,20 +126,23 @@ func (r *Result) judge(w *history.Workload, report history.Report) {
 
 // summarize fills in what follows from the strikes.
 func (r *Result) summarize() {
-	var takeovers []float64
+	var takeovers, waits []float64
 	r.ProtectedAgain = len(r.Strikes) > 0
 	for _, s := range r.Strikes {
 		if s.HitPrimary && s.TakeoverMs > 0 && s.Fault != Daemon {
-			takeovers = append(takeovers, s.TakeoverMs)
+			takeovers, waits = append(takeovers, s.TakeoverMs), append(waits, s.WaitMs)
 			if s.RaftLeader == s.Host && s.Fault != Kill && s.Fault != Link {
 				r.Elections++
 			}
 		}
+		r.ClientGapMsMax = max(r.ClientGapMsMax, s.WaitMs) // occasional clients are not recorded
 		r.ProtectedAgain = r.ProtectedAgain && s.ProtectedAgain
 	}
 	slices.Sort(takeovers)
+	slices.Sort(waits)
 	if n := len(takeovers); n > 0 {
 		r.TakeoverMsP50, r.TakeoverMsMax = takeovers[n/2], takeovers[n-1]
+		r.WaitMsP50, r.WaitMsMax = waits[n/2], waits[n-1]
 	}
 }
 
@@ -156,13 +164,17 @@ func (r *Result) WriteText(w io.Writer) {
 		line("corrupt reads, duplicate writes, errors", "%d, %d, %d", r.CorruptReads, r.Duplicated, r.ServerErrors)
 	}
 	line("history linearizable", "%s", r.Linearizable)
-	if r.TakeoverMsMax > 0 {
-		if len(r.Strikes) == 1 {
-			line("failover: first reply after", "%.1f ms", r.TakeoverMsMax)
-		} else {
-			line("failover: first reply after", "%.1f ms (p50), %.1f ms (max)", r.TakeoverMsP50, r.TakeoverMsMax)
+	failover := func(what string, p50, most float64) {
+		switch {
+		case most == 0:
+		case len(r.Strikes) == 1:
+			line("failover: "+what, "%.1f ms", most)
+		default:
+			line("failover: "+what, "%.1f ms (p50), %.1f ms (max)", p50, most)
 		}
 	}
+	failover("longest client wait", r.WaitMsP50, r.WaitMsMax)
+	failover("first reply after", r.TakeoverMsP50, r.TakeoverMsMax)
 	if r.Elections > 0 {
 		line("of these with an election", "%d", r.Elections)
 	}

@@ -149,6 +149,6 @@ func (r *run) tellStrike(s Strike) {
 		r.tell("%s: %s", text, s.Error)
 		return
 	}
-	r.tell("%s: first reply after %.1f ms, longest gap %.1f ms, now on %s, protected again after %.1f s",
-		text, s.TakeoverMs, s.GapMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
+	r.tell("%s: first reply after %.1f ms, longest wait %.1f ms, now on %s, protected again after %.1f s",
+		text, s.TakeoverMs, s.WaitMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
 }

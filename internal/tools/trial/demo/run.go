@@ -28,6 +28,8 @@ type run struct {
 	workload *history.Workload
 	load     *load
 
+	occasional occasional
+
 	// measuring is when the guest was first protected and all clients were connected, on the
 	// recorder's clock: what was before is no part of the figures.
 	measuring time.Duration
@@ -182,6 +184,9 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 		default:
 			return fmt.Errorf("the guest is not responding to clients: %w", err)
 		}
+	}
+	if err := r.occasional.connect(workers, r.workload.Dial); err != nil {
+		return err
 	}
 	if r.options.Load {
 		var err error

@@ -51,6 +51,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	cancel()
 
 	begin := r.recorder.Now()
+	answered := r.occasional.ask()
 	cut, err := r.harm(ctx, fault, victim)
 	if err != nil {
 		return err
@@ -143,6 +144,11 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	if err := r.recorder.AwaitReplies(again, r.recorder.Now(), clients); err != nil {
 		return fmt.Errorf("some clients still receive no replies: %w", err)
 	}
+	wait, err := answered()
+	if err != nil {
+		return fmt.Errorf("a request sent during the fault got no reply: %w", err)
+	}
+	s.WaitMs = milliseconds(max(wait, r.recorder.SlowestRequest(begin, replied)))
 	return r.loadFailure()
 }
 

@@ -145,6 +145,16 @@ func (r *Recorder) LongestSilence(from, to time.Duration) Silence {
 	return longest
 }
 
+// SlowestRequest is the longest wait for a reply among the answered requests that were open at some time in [from, to].
+func (r *Recorder) SlowestRequest(from, to time.Duration) (longest time.Duration) {
+	for _, o := range r.between(from, Never) {
+		if o.Call <= to {
+			longest = max(longest, o.Return-o.Call)
+		}
+	}
+	return longest
+}
+
 // LongestWait is LongestGap's duration.
 func (r *Recorder) LongestWait(from, to time.Duration) time.Duration {
 	return r.LongestGap(from, to).Duration()
