@@ -106,18 +106,30 @@ func (p *port) flush() error { return p.conn.Control(func(fd uintptr) { p.read(f
 func (p *port) read(fd uintptr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	booted := time.Now().Add(-fencing.Boot())
+	booted := bootTime()
 	for i, total := 0, 0; i < batchFrames && total < maxBytes; i++ {
 		n, controlBytes, flags, _, err := unix.Recvmsg(int(fd), p.buffer, p.control[:], 0)
 		if err == unix.EAGAIN {
 			return i > 0
 		}
 		if err == nil && flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) == 0 && n >= minFrame {
-			p.queue.add(decode(p.buffer[:n], p.control[:controlBytes], booted))
+			f := decode(p.buffer[:n], p.control[:controlBytes], booted)
+			f.at = min(f.at, time.Since(booted)) // the wall clock may have been set back
+			p.queue.add(f)
 			total += n
 		}
 	}
 	return true
+}
+
+// bootTime converts the kernel's timestamps, which are wall-clock times. Preemption between the two clocks makes a reading too early.
+func bootTime() (latest time.Time) {
+	for range 3 {
+		if t := time.Now().Add(-fencing.Boot()); t.After(latest) {
+			latest = t
+		}
+	}
+	return latest
 }
 
 // decode copies a frame, with the arrival time and VLAN tag from the kernel's control messages.

@@ -74,21 +74,24 @@ func (b *Buffer) Refresh() {
 // Run follows the assignments of this host's guests until ctx ends.
 func (b *Buffer) Run(ctx context.Context, guestsOf func(host string) iter.Seq[*pact.Assignment]) {
 	defer b.close()
-	logged := ""
-	for ctx.Err() == nil {
-		nics := b.follow(guestsOf(b.cfg.Name), fencing.Boot())
-		if err := b.capture(nics); err != nil && err.Error() != logged {
-			logged = err.Error()
-			b.log.Warn("clients will have to retransmit requests sent during a failover", zap.Error(err))
-		}
-		var due <-chan time.Time
-		if len(nics) > 0 {
-			due = time.After(refreshEvery)
+	var captured []nic
+	var due <-chan time.Time
+	for logged := ""; ctx.Err() == nil; {
+		// A promotion changes no NIC, so it does not compete with the failover for the kernel's locks.
+		if nics := b.follow(guestsOf(b.cfg.Name), fencing.Boot()); !slices.Equal(nics, captured) || due == nil {
+			if err := b.capture(nics); err != nil && err.Error() != logged {
+				logged = err.Error()
+				b.log.Warn("clients will have to retransmit requests sent during a failover", zap.Error(err))
+			}
+			if captured = nics; len(nics) > 0 {
+				due = time.After(refreshEvery)
+			}
 		}
 		select {
 		case <-ctx.Done():
 		case <-b.wake:
 		case <-due:
+			due = nil
 		}
 	}
 }

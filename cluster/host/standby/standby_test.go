@@ -67,8 +67,21 @@ func newHost(t *testing.T) *host {
 	t.Cleanup(h.buffer.close)
 	h.refresh()
 	h.send(h.uplink, packet(guestMAC, broadcast, 0, ""))
+	h.await("the kernel had enabled timestamps", func() bool { // until then a frame gets the time at which it is read
+		p := h.port("uplink")
+		p.mu.Lock()
+		h.send(h.uplink, datagram(client, ""))
+		sent := fencing.Boot()
+		p.mu.Unlock()
+		return p.take(guestMAC)[0].at < sent
+	})
 	h.gap.From = fencing.Boot()
 	return h
+}
+
+func (h *host) port(name string) *port {
+	l := uplinktest.Find(h.T, name).Attrs()
+	return h.buffer.ports[portID{l.Index, l.MasterIndex}]
 }
 
 func (h *host) addPort(name string) *os.File {
@@ -114,6 +127,7 @@ func (h *host) failOver(frames ...[]byte) {
 	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = pact.Solo, h.assignment.Replica, pact.Party{}
 	h.refresh()
 	h.gap.To = fencing.Boot()
+	h.received(h.guest) // the data plane empties its tap
 	h.buffer.Replay(h.Context(), "g", h.gap)
 	h.buffer.Replay(h.Context(), "g", h.gap)
 	h.send(h.guest, append(frames, packet(guestMAC, broadcast, 0, ""))...)
@@ -239,6 +253,22 @@ func TestReplayKeepsTagsAndOffloads(t *testing.T) {
 	}
 }
 
+func TestReplayKeepsUnusualTags(t *testing.T) {
+	if !uplinktest.Alone(t, 2*patience) {
+		return
+	}
+	h := newHost(t)
+	var sent [][]byte
+	for _, tags := range [][]byte{{0x81, 0, 0, 0}, {0x81, 0, 0xb0, 20}, {0x88, 0xa8, 0, 30, 0x81, 0, 0, 20}} { // VLAN 0, priority and DEI, QinQ
+		sent = append(sent, slices.Insert(datagram(client, ""), etherTypeAt, tags...))
+	}
+	h.send(h.uplink, sent...)
+	h.failOver()
+	if got := h.received(h.guest); !slices.EqualFunc(got, sent, bytes.Equal) {
+		t.Errorf("got %x, want %x", got, sent)
+	}
+}
+
 func TestSenderHasMoved(t *testing.T) {
 	if !uplinktest.Alone(t, 2*patience) {
 		return
@@ -257,12 +287,13 @@ func TestNetworkChanges(t *testing.T) {
 	h := newHost(t)
 	h.do("ip link set other down")
 	h.do("ip link set other up")
+	h.do("ip link del uplink")
 	h.do("ip link del " + injectorPrefix + "0")
 	added := h.addPort("added")
 	h.refresh()
 	h.send(added, datagram(stranger, "added"))
 	h.send(h.other, datagram(neighbour, "flapped"))
-	p := h.buffer.ports[portID{uplinktest.Find(t, "other").Attrs().Index, uplinktest.Find(t, "br0").Attrs().Index}]
+	p := h.port("other")
 	h.await("the port was read again", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
