@@ -11,10 +11,12 @@ import (
 )
 
 const (
-	frameBytes = 64 * KiB  // as with segmentation offload
-	buffers    = 16 * MiB  // the guest's socket buffers, at address 0; its page cache follows
-	pageCache  = 512 * MiB // twice the delta cache
-	diskBytes  = 384 * MiB
+	frameBytes  = 64 * KiB // as with segmentation offload
+	headerBytes = 66
+	window      = 8 * MiB   // of all TCP connections together
+	buffers     = 16 * MiB  // the guest's socket buffers, at address 0; its page cache follows
+	pageCache   = 512 * MiB // twice the delta cache
+	diskBytes   = 384 * MiB
 )
 
 func TestMain(m *testing.M) {
@@ -29,6 +31,7 @@ type guest struct {
 	noise, frame []byte
 	shift        int
 	mib          int64 // steps so far
+	sent         int64 // bytes of network traffic
 }
 
 func newGuest(m *machine) *guest {
@@ -45,12 +48,61 @@ func (g *guest) data(n int) []byte {
 func (g *guest) fill(gpa uint64, n int) { _ = g.ram.Write(gpa, g.data(n)) }
 
 func (g *guest) cached(mib int64) uint64 { return uint64(buffers + mib*MiB%pageCache) }
+func (g *guest) windowOpen() bool        { return g.sent-g.released.Load() < window }
 func (g *guest) shallow() bool           { return g.requests < 8 }
 
 // Each of the following handles one MiB.
 
 func (g *guest) dirty() { g.step(nil, func() { g.fill(g.cached(g.mib), MiB) }) }
 
-func (g *guest) write() {
-	g.step(g.shallow, func() { g.submit(diskio.Write, g.cached(g.mib), g.mib*MiB%diskBytes, MiB) })
+func (g *guest) read()  { g.io(diskio.Read) }
+func (g *guest) write() { g.io(diskio.Write) }
+
+func (g *guest) io(op diskio.Op) {
+	g.step(g.shallow, func() { g.submit(op, g.cached(g.mib), g.mib*MiB%diskBytes, MiB) })
+}
+
+func (g *guest) receive() {
+	for range MiB / frameBytes {
+		g.step(g.windowOpen, func() {
+			frame := g.data(frameBytes)
+			_ = g.ram.Write(uint64(g.sent%buffers), frame)
+			g.received(0, frame)
+			g.sent += frameBytes
+			g.transmit(g.frame[:headerBytes], g.sent)
+		})
+		runtime.Gosched()
+	}
+}
+
+func (g *guest) send() {
+	for range MiB / frameBytes {
+		g.step(g.windowOpen, func() {
+			g.fill(uint64(g.sent%buffers), frameBytes)
+			_ = g.ram.Read(uint64(g.sent%buffers), g.frame[headerBytes:])
+			g.sent += frameBytes
+			g.transmit(g.frame, g.sent)
+		})
+	}
+}
+
+// load is what the guest does with each MiB.
+type load []func(*guest)
+
+var (
+	writing   = load{(*guest).dirty, (*guest).write}
+	ingesting = load{(*guest).receive, (*guest).dirty, (*guest).write}
+	serving   = load{(*guest).read, (*guest).send}
+)
+
+// run returns when the replica has applied everything.
+func (g *guest) run(p *pair, l load, bytes int64) {
+	for range bytes / MiB {
+		for _, step := range l {
+			step(g)
+		}
+		g.mib++
+	}
+	p.settle()
+	g.sent = 0
 }
