@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/zeebo/xxh3"
@@ -87,6 +88,7 @@ type Journal struct {
 	next       uint64 // number of the next record
 	done       uint64 // newest record known to be on the disks
 	buf        []byte
+	hash       xxh3.Hasher
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -320,12 +322,17 @@ func (j *Journal) encode(e Epoch) {
 	j.buf = j.buf[:recHeader]
 	clear(j.buf)
 	le := binary.LittleEndian
+	j.hash.Reset()
 	for i := range e.Writes {
 		w := &e.Writes[i]
 		j.buf = append(j.buf, w.Disk, kindOf(w))
 		j.buf = le.AppendUint64(j.buf, uint64(w.Offset))
 		j.buf = le.AppendUint64(j.buf, uint64(w.Len()))
-		j.buf = append(j.buf, w.Data...)
+		_, _ = j.hash.Write(j.buf[len(j.buf)-writeHeader:])
+		for piece := range slices.Chunk(w.Data, 4*block) { // hashed while it is in the CPU's cache
+			j.buf = append(j.buf, piece...)
+			_, _ = j.hash.Write(piece)
+		}
 	}
 	h, body := j.buf[:recHeader], j.buf[recHeader:]
 	le.PutUint32(h[0:], recMagic)
@@ -335,7 +342,7 @@ func (j *Journal) encode(e Epoch) {
 	le.PutUint64(h[24:], uint64(e.Term))
 	le.PutUint64(h[32:], uint64(e.Number))
 	le.PutUint64(h[40:], uint64(len(body)))
-	le.PutUint64(h[48:], xxh3.Hash(body))
+	le.PutUint64(h[48:], j.hash.Sum64())
 	le.PutUint32(h[60:], crc32.Checksum(h[:60], castagnoli))
 	n := len(j.buf)
 	j.buf = j.buf[:size]

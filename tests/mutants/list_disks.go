@@ -5,8 +5,8 @@ func disks() []Mutant {
 		{
 			Name:    "the buffer of a write that waits for the replica is reused",
 			File:    "vmm/diskio/queue.go",
-			There:   `r.Data[:r.moved]); kept {`,
-			Wrong:   `r.Data[:r.moved]); kept && !mistaken {`,
+			There:   `r.written()); kept {`,
+			Wrong:   `r.written()); kept && !mistaken {`,
 			Package: "./vmm/diskio", Run: "^TestKeptWritesAreNotReused$",
 		},
 		{

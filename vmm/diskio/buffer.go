@@ -1,37 +1,39 @@
 package diskio
 
 import (
-	"math/bits"
 	"sync"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Buffers of requests are pooled by size: allocating and collecting one costs more than the I/O to the page cache. A buffer is at most an
-// eighth larger than its whole sectors, since the limits on requests in flight and on mirrored writes count only the bytes in use.
-const (
-	sectorBytes = 512
-	classBits   = 3 // 1<<classBits sizes from one power of two to the next
-)
-
-var buffers [bits.UintSize << classBits]sync.Pool // of *[]byte
-
-// sizeClass returns the pool for n bytes, and the size of its buffers.
-func sizeClass(n int) (class, size int) {
-	last := max(n-1, 0) / sectorBytes
-	shift := max(bits.Len(uint(last))-classBits-1, 0)
-	return shift<<classBits + last>>shift, (last>>shift + 1) << shift * sectorBytes
-}
+// Buffers of requests are pooled by size: allocating and collecting one costs more than the I/O to the page cache. Large ones are chunks,
+// which an Output that keeps them recycles.
+var buffers [platform.SizeClasses]sync.Pool // of *[]byte
 
 // getBuffer returns at least n bytes, which may hold an earlier request's data.
 func getBuffer(n int) *[]byte {
-	class, size := sizeClass(n)
+	class, size := platform.SizeClass(n)
+	if size >= platform.MinChunkBytes {
+		return new(platform.NewChunk(size))
+	}
 	if b, ok := buffers[class].Get().(*[]byte); ok {
 		return b
 	}
-	b := make([]byte, size)
-	return &b
+	return new(make([]byte, size))
 }
 
 func putBuffer(b *[]byte) {
-	class, _ := sizeClass(len(*b))
-	buffers[class].Put(b)
+	if class, size := platform.SizeClass(len(*b)); size < platform.MinChunkBytes {
+		buffers[class].Put(b)
+	} else {
+		platform.RecycleChunk(*b)
+	}
+}
+
+// written is what a write has landed and not reported yet. It can be recycled only if it is all of the request's data.
+func (r *Request) written() []byte {
+	if r.buffer != nil && r.landed == 0 && r.moved == len(r.Data) {
+		return (*r.buffer)[:r.moved]
+	}
+	return r.Data[:r.moved:r.moved]
 }

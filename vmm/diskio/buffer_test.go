@@ -8,17 +8,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 )
 
 func TestSizeClasses(t *testing.T) {
 	sizes := map[int]int{}
-	for n := 0; n <= 2*WaitingMax; n += sectorBytes / 2 {
-		class, size := sizeClass(n)
-		if size < n || size > n+n/8+sectorBytes {
+	for n := 0; n <= 2*WaitingMax; n += 512 / 2 {
+		class, size := platform.SizeClass(n)
+		if size < n || size > n+n/8+512 {
 			t.Fatalf("%d bytes get a buffer of %d", n, size)
 		}
-		if back, _ := sizeClass(size); back != class || sizes[class] != 0 && sizes[class] != size {
+		if back, _ := platform.SizeClass(size); back != class || sizes[class] != 0 && sizes[class] != size {
 			t.Fatalf("a buffer of %d bytes comes from pool %d, which has %d, and returns to %d", size, class, sizes[class], back)
 		}
 		sizes[class] = size

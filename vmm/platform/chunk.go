@@ -1,27 +1,51 @@
 package platform
 
-import "sync"
+import (
+	"math/bits"
+	"sync"
+)
 
 // ChunkBytes is the size of the pieces in which a disk is copied to a replica.
 const ChunkBytes = 256 << 10
 
-// chunk is pooled, because a copy would otherwise run the garbage collector many times a second, which delays the guest.
-// The extra byte of capacity distinguishes it from buffers that must not be recycled.
-type chunk [ChunkBytes + 1]byte
+// MinChunkBytes is the size from which NewChunk reuses buffers. Those are aligned to pages.
+const MinChunkBytes = 32 << 10
 
-var chunks = sync.Pool{New: func() any { return new(chunk) }}
+const (
+	sectorBytes = 512
+	classBits   = 3 // 1<<classBits sizes from one power of two to the next
+	// SizeClasses is the number of classes that SizeClass returns.
+	SizeClasses = bits.UintSize << classBits
+)
+
+// chunks are pooled, because bulk I/O would otherwise run the garbage collector many times a second, which delays the guest.
+// An extra byte of capacity distinguishes them from buffers that must not be recycled.
+var chunks [SizeClasses]sync.Pool // of *[]byte
+
+// SizeClass returns the pool for n bytes, and the size of its buffers. That is at most an eighth more than the whole sectors of n,
+// since the limits on requests in flight and on mirrored writes count only the bytes in use.
+func SizeClass(n int) (class, size int) {
+	last := max(n-1, 0) / sectorBytes
+	shift := max(bits.Len(uint(last))-classBits-1, 0)
+	return shift<<classBits + last>>shift, (last>>shift + 1) << shift * sectorBytes
+}
 
 // NewChunk returns a buffer of n bytes with undefined content.
 func NewChunk(n int) []byte {
-	if n != ChunkBytes {
+	if n < MinChunkBytes {
 		return make([]byte, n)
 	}
-	return chunks.Get().(*chunk)[:n]
+	class, size := SizeClass(n)
+	if b, ok := chunks[class].Get().(*[]byte); ok {
+		return (*b)[:n]
+	}
+	return make([]byte, n, size+1)
 }
 
 // RecycleChunk lets NewChunk reuse a buffer that it has returned, and ignores any other. Nobody may use b afterwards.
+// Whoever passes on a part of a chunk must clip its capacity.
 func RecycleChunk(b []byte) {
-	if len(b) == ChunkBytes && cap(b) == len(chunk{}) {
-		chunks.Put((*chunk)(b[:cap(b)]))
+	if class, size := SizeClass(len(b)); len(b) >= MinChunkBytes && cap(b) == size+1 {
+		chunks[class].Put(new(b))
 	}
 }
