@@ -62,6 +62,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // flushBytes is how much a Writer gathers before it hands it to the connection: some TLS records.
 const flushBytes = 64 << 10
 
+// directBytes is the unit in which a Writer passes a payload on without copying it: what the connection sends with one system call.
+const directBytes = 128 << 10
+
 // Writer writes frames to a connection. Its methods may be called from several goroutines; frames
 // are never torn.
 type Writer struct {
@@ -88,7 +91,7 @@ func (w *Writer) Write(m Message) error {
 	if err != nil {
 		return err
 	}
-	w.frame(m.kind(), payload)
+	w.frame(m.kind(), nil, payload)
 	return w.flush()
 }
 
@@ -103,7 +106,7 @@ func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 	if err != nil || !takes(len(w.buf)+frameHeaderSize+len(payload)) {
 		return false
 	}
-	w.frame(m.kind(), payload)
+	w.frame(m.kind(), nil, payload)
 	return w.flush() == nil
 }
 
@@ -115,7 +118,7 @@ func (w *Writer) Add(m Message) error {
 	if err != nil {
 		return err
 	}
-	w.frame(m.kind(), payload)
+	w.frame(m.kind(), nil, payload)
 	return w.err
 }
 
@@ -128,50 +131,63 @@ func (w *Writer) payloadOf(m Message) ([]byte, error) {
 	return payload, err
 }
 
-// part adds an epoch's part without forcing it out.
-func (w *Writer) part(k frameKind, payload []byte) error {
+// part adds a frame without forcing it out.
+func (w *Writer) part(k frameKind, head, body []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.frame(k, payload)
+	w.frame(k, head, body)
 	if len(w.buf) >= flushBytes {
 		return w.flush()
 	}
 	return w.err
 }
 
-// end adds an epoch's last part and flushes.
-func (w *Writer) end(payload []byte) error {
+// send adds a frame and flushes.
+func (w *Writer) send(k frameKind, head, body []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.frame(kindEpochEnd, payload)
+	w.frame(k, head, body)
 	return w.flush()
 }
 
-// frame appends one frame to the buffer; w.mu is held.
-func (w *Writer) frame(k frameKind, payload []byte) {
-	at := len(w.buf)
+// frame adds a frame whose payload is head and body. A large body is written at once, instead of being copied. w.mu is held.
+func (w *Writer) frame(k frameKind, head, body []byte) {
+	w.frameWith(crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body), k, head, body)
+}
+
+func (w *Writer) frameWith(checksum uint32, k frameKind, head, body []byte) {
+	at, size := len(w.buf), len(head)+len(body)
 	w.buf = binary.LittleEndian.AppendUint32(w.buf, frameMagic)
 	w.buf = append(w.buf, byte(k), Version, 0, 0)
-	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(len(payload)))
+	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(size))
 	w.buf = binary.LittleEndian.AppendUint64(w.buf, w.sequence)
-	w.buf = binary.LittleEndian.AppendUint32(w.buf, crc32.Checksum(payload, castagnoli))
+	w.buf = binary.LittleEndian.AppendUint32(w.buf, checksum)
 	w.buf = binary.LittleEndian.AppendUint32(w.buf, crc32.Checksum(w.buf[at:], castagnoli))
-	w.buf = append(w.buf, payload...)
 	w.sequence++
-	w.bytes += uint64(frameHeaderSize + len(payload))
+	w.bytes += uint64(frameHeaderSize + size)
+	rest := len(body) % directBytes
+	if w.buf = append(append(w.buf, head...), body[:rest]...); rest < len(body) {
+		_ = w.flush() // errors stick
+		w.write(body[rest:])
+	}
 }
 
 // flush hands the buffer to the connection; w.mu is held.
 func (w *Writer) flush() error {
-	if w.err == nil && len(w.buf) > 0 {
-		start := time.Now()
-		if _, err := w.w.Write(w.buf); err != nil {
-			w.err = fmt.Errorf("write to the checkpoint stream: %w", err)
-		}
-		w.sending += time.Since(start)
-	}
+	w.write(w.buf)
 	w.buf = w.buf[:0]
 	return w.err
+}
+
+func (w *Writer) write(p []byte) {
+	if w.err != nil || len(p) == 0 {
+		return
+	}
+	start := time.Now()
+	if _, err := w.w.Write(p); err != nil {
+		w.err = fmt.Errorf("write to the checkpoint stream: %w", err)
+	}
+	w.sending += time.Since(start)
 }
 
 // totals returns the bytes framed and the time spent in Write calls so far.
@@ -191,6 +207,28 @@ type frameReader struct {
 
 // next returns the next frame; its payload is valid until the next call.
 func (f *frameReader) next() (frameKind, []byte, error) {
+	k, p, err := f.nextInto(func(size int) []byte {
+		if cap(f.payload) < size {
+			f.payload = make([]byte, max(size, 64<<10))
+		}
+		return f.payload[:size]
+	})
+	if err == nil {
+		err = f.verify(crc32.Checksum(p, castagnoli))
+	}
+	return k, p, err
+}
+
+// verify compares the checksum of the current payload with its header.
+func (f *frameReader) verify(checksum uint32) error {
+	if checksum != binary.LittleEndian.Uint32(f.header[20:]) {
+		return fmt.Errorf("%w: frame payload checksum mismatch", ErrCorrupt)
+	}
+	return nil
+}
+
+// nextInto is next for a caller that provides the payload's buffer, and calls verify.
+func (f *frameReader) nextInto(buffer func(size int) []byte) (frameKind, []byte, error) {
 	if _, err := io.ReadFull(f.r, f.header[:]); err != nil {
 		if err == io.ErrUnexpectedEOF {
 			return 0, nil, fmt.Errorf("checkpoint stream ends inside a frame header: %w", err)
@@ -218,18 +256,12 @@ func (f *frameReader) next() (frameKind, []byte, error) {
 		return 0, nil, fmt.Errorf("%w: frame %d where %d was due", ErrSequence, got, f.sequence)
 	}
 	f.sequence++
-	if cap(f.payload) < int(size) {
-		f.payload = make([]byte, max(int(size), 64<<10))
-	}
-	p := f.payload[:size]
+	p := buffer(int(size))
 	if _, err := io.ReadFull(f.r, p); err != nil {
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return 0, nil, fmt.Errorf("checkpoint stream ends inside a frame: %w", io.ErrUnexpectedEOF)
 		}
 		return 0, nil, err
-	}
-	if crc32.Checksum(p, castagnoli) != binary.LittleEndian.Uint32(h[20:]) {
-		return 0, nil, fmt.Errorf("%w: frame payload checksum mismatch", ErrCorrupt)
 	}
 	return frameKind(h[4]), p, nil
 }

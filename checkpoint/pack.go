@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // A blob is how the bulky parts of an epoch travel: coding u8, length u32 of the plain content, and the
@@ -39,8 +41,8 @@ type packer struct {
 	buf         []byte
 }
 
-// append appends content as a blob to dst.
-func (p *packer) append(dst, content []byte) []byte {
+// pack makes a blob of content. Its header is appended to dst, and its body is valid until the next call.
+func (p *packer) pack(dst, content []byte) (head, body []byte) {
 	if p.what == CompressAll && len(content) >= minPack || p.what == CompressBulk && len(content) > lightPack {
 		if p.skip > 0 {
 			p.skip--
@@ -51,13 +53,13 @@ func (p *packer) append(dst, content []byte) []byte {
 			packed := s2.Encode(p.buf[:cap(p.buf)], content)
 			if len(packed) <= len(content)-len(content)/8 {
 				p.pause = 0
-				return append(blobHeader(dst, codingS2, len(content)), packed...)
+				return blobHeader(dst, codingS2, len(content)), packed
 			}
 			p.pause = min(max(1, 2*p.pause), maxPause)
 			p.skip = p.pause
 		}
 	}
-	return append(blobHeader(dst, codingPlain, len(content)), content...)
+	return blobHeader(dst, codingPlain, len(content)), content
 }
 
 func blobHeader(dst []byte, coding byte, n int) []byte {
@@ -86,7 +88,7 @@ func unpack(c *cursor, buf *[]byte, limit int) ([]byte, error) {
 			return nil, fmt.Errorf("%w: S2 block does not hold the %d bytes that it should", ErrCorrupt, n)
 		}
 		if cap(*buf) < int(n) {
-			*buf = make([]byte, n)
+			*buf = platform.NewChunk(int(n))
 		}
 		content, err := s2.Decode((*buf)[:n], body)
 		if err != nil {

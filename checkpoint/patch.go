@@ -123,6 +123,11 @@ func pageCRC(page *pageBytes) uint32 {
 //go:noescape
 func pageCRCUnrolled(page *pageBytes) uint32
 
+// prefetch starts to load a page that is needed next. The processor's prefetcher stops at page boundaries. It never faults.
+//
+//go:noescape
+func prefetch(page *pageBytes)
+
 // crcFactors lets the assembly update a CRC, which is linear, from the changed words alone. The factor of word i is x^(64*(511-i) - 33)
 // modulo the polynomial: its distance from the page's end, less the shift of a carry-less multiplication of bit-reflected values.
 // The last element pads a 16-byte load.

@@ -205,3 +205,12 @@ lines:
 	NOTL  AX
 	MOVL  AX, ret+8(FP)
 	RET
+
+#define PREFETCH4(off) PREFETCHT1 (off)(AX); PREFETCHT1 (off+64)(AX); PREFETCHT1 (off+128)(AX); PREFETCHT1 (off+192)(AX)
+
+// func prefetch(page *pageBytes)
+TEXT ·prefetch(SB), NOSPLIT, $0-8
+	MOVQ page+0(FP), AX
+	PREFETCH4(0)
+	PREFETCH4(256)
+	RET

@@ -184,7 +184,7 @@ func TestMessages(t *testing.T) {
 		&Heartbeat{Term: 9, Sequence: 1 << 40},
 		&BlockQuery{}, &BlockQuery{ID: 1, Disk: 2, BlockRange: BlockRange{1 << 44, 512}, Kind: 3, Own: 4, Other: 5},
 		&BlockReply{ID: 1, Damaged: true}, &BlockReply{ID: 2, Verified: true, Data: []byte("block")},
-		&HigherTerm{Term: 10},
+		&HigherTerm{Term: 10}, &Lane{Stream: 1 << 63, Index: MaxLanes - 1}, &LanesLost{Reason: "why"},
 		&DiskDigests{Disk: 1, ChunkBytes: 65536, First: 3, Zeros: 1 << 33, Digests: []Digest{{1}, {2}}, Last: true},
 		&Received{Frames: []Frame{{Epoch: 5, NIC: 0, Data: []byte("frame")}, {Epoch: 6, NIC: 1, Data: []byte("another")}}},
 		&Run{Epoch: 5, Age: 300_000}, &Said{Frames: []Frame{{Epoch: 5, NIC: 1, Data: []byte("answer")}}}, &Halted{Common: 5, Failed: true, Why: "why"},
@@ -560,6 +560,7 @@ func FuzzParts(f *testing.F) {
 		&BlockSums{Epoch: 9, Ranges: []BlockSum{SumBlocks(0, []byte{1})}}, &BlocksLost{Ranges: []BlockRange{{4096, 512}}},
 		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
 		&Probe{Primary: pact.Party{Host: "a", Incarnation: 1}, Replica: pact.Party{Host: "b", Incarnation: 2}, Fill: 30},
+		&Lane{Stream: 1, Index: 2}, &LanesLost{Reason: "why"},
 		&Ahead{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
 	} {
 		p, err := appendMessage(nil, m)

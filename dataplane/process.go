@@ -184,6 +184,7 @@ func (p *process) openRoles() {
 		Engine: lockstep.Config{
 			Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, SlotState: p.machine.SlotState,
 			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, OneProcessor: runtime.NumCPU() == 1,
+			Lanes: lockstep.LanesFor(runtime.NumCPU()),
 		},
 		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
 		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil); p.plugs.forgetEpochs() }, End: p.end, Log: p.log,

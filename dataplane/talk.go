@@ -36,7 +36,7 @@ func (p *process) follows() []string {
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}
-	all = append(all, link.OrderExport, link.OrderAhead, link.RunsBeside, link.ReadsPatches, link.AnswersQueries)
+	all = append(all, link.OrderExport, link.OrderAhead, link.RunsBeside, link.ReadsPatches, link.ReadsBulk, link.AnswersQueries)
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}

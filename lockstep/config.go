@@ -150,6 +150,8 @@ type Config struct {
 	FillPages      int // pages of a synchronization that travel in one epoch
 	HoldBytes      int // output held at most; more is dropped, as by a full network card
 	WriteBytes     int // disk writes of one epoch that end it; four times as many stop the guest
+	Lanes          int // additional connections for large epochs, up to checkpoint.MaxLanes; 0: none
+	LaneBytes      int // size from which an epoch takes them
 	CachePages     int // of the encoder
 	ScrubPages     int // a second, that are compared with the replica's; negative: none
 	ScrubBytes     int // of disks a second, the same; large disks get more
@@ -186,6 +188,7 @@ func (c *Config) setDefaults() error {
 	setInt(&c.FillPages, 4096)
 	setInt(&c.HoldBytes, 32<<20)
 	setInt(&c.WriteBytes, 8<<20)
+	setInt(&c.LaneBytes, 1<<20)
 	setInt(&c.CachePages, checkpoint.DefaultCachePages)
 	setInt(&c.ScrubPages, 128)
 	setInt(&c.ScrubBytes, 4<<20)

@@ -28,6 +28,15 @@ type epoch struct {
 	sentAt time.Duration     // when the last byte was, on the clock of Config.Now; 0: not yet
 }
 
+// size is about how many bytes the encoder gets.
+func (ep *epoch) size() int {
+	bytes := len(ep.Data) + ep.Patches.Bytes() + ep.copied.Bytes()
+	for i := range ep.Writes {
+		bytes += len(ep.Writes[i].Data)
+	}
+	return bytes
+}
+
 // brings reports whether the epoch may change a page on the replica.
 func (ep *epoch) brings(page uint32) bool {
 	return len(ep.Background) > 0 || mend.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)

@@ -161,6 +161,7 @@ func (p *prober) next(t *twin, s *stream) *checkpoint.Health {
 	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
 	case now >= p.due && !h.link.Waiting():
 		h.sequence++
+		written += s.lanes.written()
 		h.link.Sent(now, written-p.probed)
 		// The interval varies, so that probes don't fall in step with a periodic fault.
 		p.due, p.probed = now+probeEvery/2+probeEvery*time.Duration(h.sequence*7%16)/16, written

@@ -29,7 +29,7 @@ type move struct {
 }
 
 // goBack has a stream move to a better link, once the replica has answered there: who had left the other link would have none
-// if that one failed just then.
+// if that one failed just then. It also replaces a stream that has lost its lanes.
 func (t *twin) goBack(s *stream, p link.Peer) {
 	ctx, cancel := context.WithTimeout(t.e.ctx, backLimit)
 	defer cancel()
@@ -40,7 +40,7 @@ func (t *twin) goBack(s *stream, p link.Peer) {
 	switch {
 	case err != nil:
 		t.e.log.Info("the stream stays on its link", zap.Error(err))
-	case t.stream != s || !s.up || t.e.over || c.Links != t.calls.Links() || c.Link == s.link:
+	case t.stream != s || !s.up || t.e.over || c.Links != t.calls.Links() || c.Link == s.link && !s.lanes.lost:
 		go c.Conn.Close()
 	default:
 		t.calls.Keep(c)
@@ -78,6 +78,9 @@ func (t *twin) watchStream(s *stream, now time.Duration) {
 		s.lastProgress = now
 	}
 	s.makeRoom(now, t.calls.Peer().Shared, t.e.memory.copy.active())
+	if s.lanes.lost && !t.calling {
+		t.callAgain(s)
+	}
 	if s.links.Len() == 1 {
 		s.links.Heard(0, s.lastHeard, 0)
 		return
@@ -93,10 +96,14 @@ func (t *twin) watchStream(s *stream, now time.Duration) {
 	case stuck && s.links.Elsewhere(now, delivered):
 		t.move(s, now, errStuck.Error())
 	case s.links.Back(now) && t.e.core.Steady() && t.e.memory.copy == nil && len(t.flight.epochs) == 0 && !t.calling:
-		t.calling = true
-		peer := t.calls.Peer()
-		t.e.wg.Go(func() { t.goBack(s, peer) })
+		t.callAgain(s)
 	}
+}
+
+func (t *twin) callAgain(s *stream) {
+	t.calling = true
+	peer := t.calls.Peer()
+	t.e.wg.Go(func() { t.goBack(s, peer) })
 }
 
 // move has a stream go on over another link. why says what is wrong with its own; empty: it is only the second choice.

@@ -24,27 +24,37 @@ func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 	if s.fill == nil && !copiesMemory || !shared {
 		if p.at != 0 && limitRate(s.conn, ^uint64(0)) {
 			*p = pacing{}
+			for _, c := range s.lanes.conns() {
+				limitRate(c.Conn, ^uint64(0))
+			}
 		}
 		return
 	}
-	p.adapt(s.conn, now)
+	if i, due := p.due(s.carriers()[0], now); due {
+		rate, lanes := p.next(i, s.bytesAcked, now), s.lanes.conns()
+		limitRate(s.conn, rate)
+		for _, c := range lanes {
+			limitRate(c.Conn, rate/uint64(len(lanes)))
+		}
+	}
 }
 
-// adapt sets the rate of a connection, if that is due.
-func (p *pacing) adapt(c net.Conn, now time.Duration) {
+// due returns the state of a connection if it is time for a new rate.
+func (p *pacing) due(c net.Conn, now time.Duration) (*unix.TCPInfo, bool) {
 	if now-p.at < pace.Every {
-		return
+		return nil, false
 	}
-	i, ok := socket.Info(c)
-	if !ok {
-		return
-	}
+	return socket.Info(c)
+}
+
+// next returns that rate. acked is what all connections of the transfer have delivered.
+func (p *pacing) next(i *unix.TCPInfo, acked uint64, now time.Duration) uint64 {
 	arrives := uint64(0)
-	if p.at != 0 {
-		arrives = uint64(float64(i.Bytes_acked-p.acked) / (now - p.at).Seconds())
+	if p.at != 0 && acked > p.acked {
+		arrives = uint64(float64(acked-p.acked) / (now - p.at).Seconds())
 	}
-	p.at, p.acked = now, i.Bytes_acked
-	limitRate(c, p.pace.Next(time.Duration(i.Rtt)*time.Microsecond, time.Duration(i.Min_rtt)*time.Microsecond, arrives))
+	p.at, p.acked = now, acked
+	return p.pace.Next(time.Duration(i.Rtt)*time.Microsecond, time.Duration(i.Min_rtt)*time.Microsecond, arrives)
 }
 
 // Yield paces a connection as a synchronization is paced on a link that it shares with checkpoints. One goroutine writes to it. Its Close does not wait
@@ -58,15 +68,19 @@ type yielding struct {
 }
 
 func (c *yielding) Write(p []byte) (int, error) {
-	c.pacing.adapt(c.Conn, c.now())
+	if i, due := c.pacing.due(c.Conn, c.now()); due {
+		limitRate(c.Conn, c.pacing.next(i, i.Bytes_acked, c.now()))
+	}
 	return c.Conn.Write(p)
 }
 
-func (c *yielding) Close() error {
-	if t, ok := c.Conn.(interface{ NetConn() net.Conn }); ok { // TLS would say goodbye first
+func (c *yielding) Close() error { return closeAtOnce(c.Conn) }
+
+func closeAtOnce(c net.Conn) error {
+	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // TLS would say goodbye first
 		return t.NetConn().Close()
 	}
-	return c.Conn.Close()
+	return c.Close()
 }
 
 // limitRate bounds what a connection sends, in bytes a second.
@@ -77,21 +91,26 @@ func limitRate(c net.Conn, rate uint64) bool {
 // lags reports whether the connection is still busy with a good part of the bytes that have just been written to it, as far as there is
 // room for them: writing waits for the rest. It does where the kernel says nothing.
 func (s *stream) lags(bytes uint64) bool {
-	room := 0
-	i, ok := socket.Info(s.conn)
-	ok = ok && socket.Do(s.conn, func(fd int) (err error) {
+	room, conn := 0, s.conn
+	if all := s.carriers(); bytes >= tellingBytes {
+		conn, bytes = all[0], bytes/uint64(len(all))
+	}
+	i, ok := socket.Info(conn)
+	ok = ok && socket.Do(conn, func(fd int) (err error) {
 		room, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
 		return err
 	}) == nil
 	return !ok || uint64(i.Notsent_bytes) > min(bytes/2, uint64(room)/4)
 }
 
-// deliveryRate is how many bytes a second the connection has lately delivered in a burst; 0: unknown.
-func (s *stream) deliveryRate() uint64 {
-	if i, ok := socket.Info(s.conn); ok {
-		return i.Delivery_rate
+// deliveryRate is how many bytes a second connections have lately delivered in a burst; 0: unknown.
+func deliveryRate(conns ...net.Conn) (rate uint64) {
+	for _, c := range conns {
+		if i, ok := socket.Info(c); ok {
+			rate += i.Delivery_rate
+		}
 	}
-	return 0
+	return rate
 }
 
 // backlogBytes in a send buffer are more than heartbeats.
@@ -110,6 +129,8 @@ func (s *stream) delivered(now time.Duration) (yes, ok bool) {
 	} else {
 		return false, false
 	}
+	onLanes, lanesBehind := s.lanes.delivered()
+	acked, backlog = acked+onLanes, backlog || lanesBehind
 	yes = !underWay || acked != s.bytesAcked
 	if backlog && acked != s.bytesAcked {
 		s.lastDrained = now

@@ -57,6 +57,9 @@ func (s *Side) excuseOwnDelay(now time.Duration) {
 	if unheard < s.cfg.Silence/2 {
 		return
 	}
+	if age, known := socket.SinceReceived(x.conn); known && x.lanes[0].Load() != nil {
+		s.silence.Heard(now - age) // heartbeats stay unread during a wait for a lane
+	}
 	if resumed || x.waits.Load() == 0 || socket.ReceivedWithin(x.conn, s.cfg.Silence/4) {
 		s.silence.Heard(now)
 		if unheard > blockedAfter {

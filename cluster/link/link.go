@@ -75,6 +75,8 @@ type Peer struct {
 	Health bool `json:"health,omitempty"`
 	// Patches says that it follows ReadsPatches.
 	Patches bool `json:"patches,omitempty"`
+	// Bulk says that it follows ReadsBulk.
+	Bulk bool `json:"bulk,omitempty"`
 	// Queries says that it follows AnswersQueries.
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode.
@@ -96,7 +98,7 @@ func (p Peer) Same(o Peer) bool {
 func (p Peer) Equal(o Peer) bool {
 	return p.Same(o) && p.Health == o.Health &&
 		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent &&
-		p.Staged == o.Staged && p.Wait == o.Wait
+		p.Staged == o.Staged && p.Wait == o.Wait && p.Bulk == o.Bulk
 }
 
 // Addresses are all of them, in the operator's order.

@@ -5,6 +5,9 @@ import "github.com/pollux-ha/pollux/cluster/pact"
 // ReadsPatches is in Hello.Follows of a process that, as a replica, reads the stream's section of patches. Version 0.3.0 does not.
 const ReadsPatches = "read-patches"
 
+// ReadsBulk is in Hello.Follows of a process that, as a replica, accepts lanes and frames that refer to pages. Version 0.4.0 does not.
+const ReadsBulk = "read-bulk"
+
 const (
 	pageBytes   = 4096
 	PagesPerMiB = 1 << 20 / pageBytes

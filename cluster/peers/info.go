@@ -33,6 +33,8 @@ type ProcessInfo struct {
 	Health bool `json:"reports_health,omitempty"`
 	// Patches says that it follows link.ReadsPatches. Until level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
+	// Bulk says that it follows link.ReadsBulk. Until level 5: it may not.
+	Bulk bool `json:"bulk,omitempty"`
 	// Queries says that it follows link.AnswersQueries. Until level 5: it may not.
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode. Until level 4: it may not.

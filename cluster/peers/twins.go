@@ -83,7 +83,7 @@ func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host s
 				is = filled
 			}
 			if is > rank {
-				rank, best = is, link.Peer{Party: o.Party, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Queries: o.Queries, Mirrors: o.Mirrors}
+				rank, best = is, link.Peer{Party: o.Party, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
 			}
 		}
 	}

@@ -12,7 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/socket"
 )
 
-const payload = GiB
+const (
+	payload = GiB
+	gib     = float64(payload) / GiB
+)
 
 // BenchmarkCost measures the data path on an unlimited link. Run it with -benchtime 1x.
 func BenchmarkCost(b *testing.B) {
@@ -29,7 +32,7 @@ func BenchmarkCost(b *testing.B) {
 			p.protect()
 			p.awaitBase()
 			g.run(p, writing, pageCache) // touches the memory and the disks of both copies
-			g.run(p, c.load, buffers)
+			g.run(p, c.load, pageCache)  // and the buffers
 			measure(b, p.wire, baseline, func() { g.run(p, c.load, payload) })
 			p.verify()
 		})
@@ -43,6 +46,7 @@ func BenchmarkCost(b *testing.B) {
 		p.settle()
 		p.verify()
 	})
+	b.Run("qemu-multifd", func(b *testing.B) { multifd(b, baseline) })
 	b.Run("disk-sync", func(b *testing.B) {
 		p := newPair(b, options{ram: 32 * MiB, disk: payload})
 		for g, at := newGuest(p.a.m), int64(0); at < payload; at += MiB {

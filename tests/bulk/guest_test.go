@@ -47,7 +47,7 @@ func (g *guest) data(n int) []byte {
 
 func (g *guest) fill(gpa uint64, n int) { _ = g.ram.Write(gpa, g.data(n)) }
 
-func (g *guest) cached(mib int64) uint64 { return uint64(buffers + mib*MiB%pageCache) }
+func (g *guest) cached(mib int64) uint64 { return buffers + uint64(mib*MiB)%(g.ram.Size()-buffers) }
 func (g *guest) windowOpen() bool        { return g.sent-g.released.Load() < window }
 func (g *guest) shallow() bool           { return g.requests < 8 }
 

@@ -39,8 +39,9 @@ var stages = []struct {
 	{"send", "bulk.plainSend", 1},
 	{"encrypt", "checkpoint.(*LaneWriter).Run", lanes},
 	{"decrypt", "checkpoint.(*LaneReader).Run", lanes},
-	{"receive", "checkpoint.(*Staged).applyParallel.func", 4}, // at least
 	{"receive", "replica.(*Side).Serve", 1},
+	{"receive", "applyParallel", lanes},
+	{"send", "checkpoint.inParallel", lanes},
 	{"receive", "bulk.plainReceive", 1},
 	{"store", "store.(*worker).run", 1},
 	{"store", "bulk.plainStore", 1},
@@ -82,7 +83,6 @@ func (c *cost) add(s *profile.Sample, seconds float64) {
 
 // measure profiles work that moves payload bytes, and reports its cost, also in relation to a baseline if there is one.
 func measure(b *testing.B, w *wire, baseline cost, work func()) cost {
-	const gib = float64(payload) / GiB
 	var samples bytes.Buffer
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -99,18 +99,22 @@ func measure(b *testing.B, w *wire, baseline cost, work func()) cost {
 	for _, s := range must(profile.Parse(&samples)).Sample {
 		c.add(s, time.Duration(s.Value[1]).Seconds()/gib)
 	}
+	b.ReportMetric(float64(w.bytes.Load()-sent)/payload, "link/payload")
+	b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/payload, "garbage/payload")
+	c.report(b, baseline, elapsed)
+	return c
+}
+
+func (c cost) report(b *testing.B, baseline cost, elapsed time.Duration) {
 	b.Logf("seconds per GiB of each stage: %s", c)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(c.ceiling(), "ceiling-MiB/s")
 	b.ReportMetric(1024*gib/elapsed.Seconds(), "observed-MiB/s")
 	b.ReportMetric(c.total, "cpu-s/GiB")
-	b.ReportMetric(float64(w.bytes.Load()-sent)/payload, "link/payload")
-	b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/payload, "garbage/payload")
 	if baseline.total > 0 {
 		b.ReportMetric(c.ceiling()/baseline.ceiling(), "ceiling/plain")
 		b.ReportMetric(c.total/baseline.total, "cpu/plain")
 	}
-	return c
 }
 
 func (c cost) String() string {

@@ -224,7 +224,7 @@ func (w *world) twin(a pact.Assignment) link.Peer {
 			if a.Mode == pact.Protected && p.party != a.Replica || a.Mode == pact.Solo && !p.waits() {
 				continue
 			}
-			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true}
+			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
 			if w.twoLinks {
 				peer.Also = []string{peer.Address + "/spare"}
 			}

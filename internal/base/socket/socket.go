@@ -38,8 +38,14 @@ func Info(c net.Conn) (info *unix.TCPInfo, ok bool) {
 
 // ReceivedWithin reports that the kernel has lately received data on a TCP connection, whether or not it has been read.
 func ReceivedWithin(c net.Conn, d time.Duration) bool {
+	age, ok := SinceReceived(c)
+	return ok && age < d
+}
+
+// SinceReceived is how long ago that was.
+func SinceReceived(c net.Conn) (age time.Duration, ok bool) {
 	i, ok := Info(c)
-	return ok && time.Duration(i.Last_data_recv)*time.Millisecond < d
+	return time.Duration(i.Last_data_recv) * time.Millisecond, ok
 }
 
 // smallBytes is what an empty socket always takes. Linux grants each one 4 KiB even when it is short of memory (tcp_wmem_schedule), and counts its own

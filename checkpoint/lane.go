@@ -1,0 +1,195 @@
+package checkpoint
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// A lane is an additional connection of a stream. It carries large frames, so that compression, checksums and TLS run on several cores.
+// The main connection has a placeholder for each of them, so it alone determines their order.
+
+const (
+	kindLane frameKind = iota + 45
+	kindOnLane
+	kindLanesLost
+)
+
+// MaxLanes is the most lanes of one stream.
+const MaxLanes = 4
+
+// laneQueue is how many frames wait at each end of a lane.
+const laneQueue = 2
+
+// Lane is the first message on a lane. The replica echoes it.
+type Lane struct {
+	Stream uint64
+	Index  uint8
+}
+
+// LanesLost says that a frame did not arrive on its lane, so the replica needs a new stream. Reader.Next also returns it to the replica.
+type LanesLost struct{ Reason string }
+
+func (*Lane) kind() frameKind      { return kindLane }
+func (*LanesLost) kind() frameKind { return kindLanesLost }
+
+func parseLane(c *cursor) (Message, error) {
+	m := &Lane{Stream: c.u64(), Index: c.u8()}
+	if m.Index >= MaxLanes {
+		return nil, fmt.Errorf("%w: lane %d of at most %d", ErrLimit, m.Index, MaxLanes)
+	}
+	return m, c.end("lane")
+}
+
+// LaneFrame is a frame that waits at either end of a lane.
+type LaneFrame struct {
+	kind     frameKind
+	payload  []byte
+	buffer   []byte      // from platform.NewChunk; holds payload
+	compress Compression // on the primary
+	sum      Digest      // XXH3-128 of payload, for which it stands in the epoch's digest
+}
+
+// checksum replaces the CRC in the frame's header, which saves a pass over the payload.
+func (f *LaneFrame) checksum() uint32 { return binary.LittleEndian.Uint32(f.sum[:]) }
+
+// LaneWriter is the primary's end of a lane.
+type LaneWriter struct {
+	w      *Writer
+	frames chan LaneFrame
+	done   chan struct{}
+}
+
+// NewLaneWriter takes over a Writer that has sent Lane.
+func NewLaneWriter(w *Writer) *LaneWriter {
+	return &LaneWriter{w: w, frames: make(chan LaneFrame, laneQueue), done: make(chan struct{})}
+}
+
+// Run sends frames until a write fails or stop is closed. Later frames are dropped, which the replica reports with LanesLost.
+func (l *LaneWriter) Run(stop <-chan struct{}) {
+	defer close(l.done)
+	var p packer
+	var head, body []byte
+	for {
+		select {
+		case <-stop:
+			return
+		case f := <-l.frames:
+			p.what = f.compress
+			head, body = p.pack(head[:0], f.payload)
+			l.w.frameWith(f.checksum(), f.kind, head, body) // nobody else writes
+			err := l.w.flush()
+			if platform.RecycleChunk(f.buffer); err != nil {
+				return
+			}
+		}
+	}
+}
+
+// striping spreads an Encoder's large frames over lanes.
+type striping struct {
+	lanes    []*LaneWriter
+	minBytes int
+	next     int
+}
+
+// UseLanes makes frames of at least minBytes travel on lanes, in turn. With none, all travel on the main connection.
+func (e *Encoder) UseLanes(lanes []*LaneWriter, minBytes int) {
+	e.striping.lanes, e.striping.minBytes = lanes, minBytes
+}
+
+func (s *striping) takes(bytes int) bool { return len(s.lanes) > 0 && bytes >= s.minBytes }
+
+// queue waits until the next lane takes a frame. The main connection must stay unlocked meanwhile, for heartbeats.
+func (s *striping) queue(f LaneFrame) {
+	s.next = (s.next + 1) % len(s.lanes)
+	select {
+	case s.lanes[s.next].frames <- f:
+	case <-s.lanes[s.next].done:
+	}
+}
+
+// LaneReader is the replica's end of a lane.
+type LaneReader struct {
+	in     *frameReader
+	frames chan LaneFrame
+	err    error
+}
+
+// NewLaneReader takes over a Reader that has returned Lane.
+func NewLaneReader(r *Reader) *LaneReader {
+	return &LaneReader{in: &r.frames, frames: make(chan LaneFrame, laneQueue)}
+}
+
+// Frames are verified and decompressed. The channel is closed when Run returns, and Err then says why.
+func (l *LaneReader) Frames() <-chan LaneFrame { return l.frames }
+
+// Err is described at Frames.
+func (l *LaneReader) Err() error { return l.err }
+
+// Run reads frames until that fails or stop is closed.
+func (l *LaneReader) Run(stop <-chan struct{}) {
+	defer close(l.frames)
+	for l.err == nil {
+		var f LaneFrame
+		if f, l.err = l.next(); l.err != nil {
+			return
+		}
+		select {
+		case l.frames <- f:
+		case <-stop:
+			l.err = io.ErrClosedPipe
+		}
+	}
+}
+
+func (l *LaneReader) next() (f LaneFrame, err error) {
+	if f.kind, f.buffer, err = l.in.nextInto(platform.NewChunk); err != nil {
+		return f, err
+	}
+	if !slices.Contains([]frameKind{kindPages, kindWrites, kindFrames, kindReceived}, f.kind) {
+		return f, fmt.Errorf("%w: a frame of kind %d on a lane", ErrCorrupt, f.kind)
+	}
+	var unpacked []byte
+	if f.payload, err = unpack(&cursor{b: f.buffer}, &unpacked, maxPayload); unpacked != nil {
+		platform.RecycleChunk(f.buffer)
+		f.buffer = unpacked
+	}
+	if err != nil {
+		return f, err
+	}
+	f.sum = xxh3.Hash128(f.payload).Bytes()
+	return f, l.in.verify(f.checksum())
+}
+
+// nextFrame returns the next frame of the stream, from whichever connection.
+//
+// Only the main connection shows whether the primary is alive. So after the loss of a lane it is still read, for the frames that need no predecessor.
+func (r *Reader) nextFrame() (frameKind, []byte, error) {
+	platform.RecycleChunk(r.laneBuffer)
+	r.laneBuffer = nil
+	k, p, err := r.frames.next()
+	for err == nil && r.lanesLost && !slices.Contains([]frameKind{kindHeartbeat, kindHealth, kindHigherTerm, kindGoodbye}, k) {
+		k, p, err = r.frames.next()
+	}
+	if err != nil || k != kindOnLane {
+		return k, p, err
+	}
+	if len(p) != 1 || p[0] >= MaxLanes || r.FromLane == nil {
+		return 0, nil, fmt.Errorf("%w: a frame on an unknown lane", ErrCorrupt)
+	}
+	f, err := r.FromLane(int(p[0]))
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		r.lanesLost = true
+		r.Close()
+		return kindLanesLost, appendString(nil, fmt.Sprintf("lane %d: %v", p[0], err)), nil
+	}
+	r.laneBuffer, r.laneSum = f.buffer, f.sum
+	return f.kind, f.payload, err
+}

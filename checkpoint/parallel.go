@@ -1,0 +1,113 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+const (
+	// roundBatches are encoded at a time, while the lanes send the previous ones.
+	roundBatches = 16
+	// batchBufferBytes holds aFewPages, and an attempt at a delta after them.
+	batchBufferBytes = (aFewPages + 2) * PageSize
+)
+
+// inParallel divides items among threads, and waits for them.
+func inParallel[T any](items []T, threads int, work func(share []T)) {
+	if threads <= 1 {
+		work(items)
+		return
+	}
+	var all sync.WaitGroup
+	for share := range slices.Chunk(items, max((len(items)+threads-1)/threads, 1)) {
+		all.Go(func() { work(share) })
+	}
+	all.Wait()
+}
+
+// dirtyBatch is a part of the dirty section that one thread encodes.
+type dirtyBatch struct {
+	pages []uint32
+	data  []byte
+	fresh [aFewPages]bool // the page's slot has another page's content
+	stats Stats
+	frame LaneFrame // without a payload if no page has changed
+}
+
+// dirtyOnLanes is dirty for a large epoch without Zero.
+func (e *Encoder) dirtyOnLanes(w *Writer, ep *Epoch, st *Stats) error {
+	if !slices.IsSorted(ep.Pages) {
+		return fmt.Errorf("epoch %d: dirty pages are not in ascending order", ep.Number)
+	}
+	batches, data := make([]dirtyBatch, 0, roundBatches), ep.Data
+	for round := range slices.Chunk(ep.Pages, roundBatches*aFewPages) {
+		batches = batches[:0]
+		for pages := range slices.Chunk(round, aFewPages) {
+			batches, data = append(batches, e.prepareBatch(pages, data)), data[len(pages)*PageSize:]
+		}
+		heads := e.cache.heads
+		e.cache.heads = nil // prepareBatch has updated it
+		inParallel(batches, len(e.striping.lanes), func(share []dirtyBatch) {
+			for i := range share {
+				share[i].encode(e.cache, e.pages.what)
+			}
+		})
+		e.cache.heads = heads
+		for i := range batches {
+			st.addPages(&batches[i].stats)
+			if f := batches[i].frame; f.payload == nil {
+				platform.RecycleChunk(f.buffer)
+			} else if err := e.sendOnLane(w, f); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// prepareBatch makes all changes to what the cache's slots share. Encoding then touches only each page's own slot.
+func (e *Encoder) prepareBatch(pages []uint32, data []byte) dirtyBatch {
+	b, c := dirtyBatch{pages: pages, data: data}, e.cache
+	for i, index := range pages {
+		if c.slot(index) == evicted {
+			b.stats.Missed++
+		}
+		if b.fresh[i] = c.get(index) == nil; !b.fresh[i] || c.claim(index) {
+			c.note(index, data[i*PageSize:])
+		}
+	}
+	return b
+}
+
+func (b *dirtyBatch) encode(cache *pageCache, compress Compression) {
+	buffer := platform.NewChunk(batchBufferBytes)
+	e := Encoder{cache: cache, body: buffer[headroom:headroom]}
+	for i, index := range b.pages {
+		page := b.data[i*PageSize:][:PageSize]
+		if i+1 < len(b.pages) {
+			prefetch((*pageBytes)(b.data[(i+1)*PageSize:]))
+		}
+		switch slot := cache.slot(index); {
+		case slot < 0: // a later page of the round has evicted it
+			e.wholePage(index, page, &b.stats)
+		case b.fresh[i]:
+			prefetch(cache.page(slot))
+			e.wholePage(index, page, &b.stats)
+			copy(cache.page(slot)[:], page)
+			cache.changed(index)
+		default:
+			e.dirtyPage(index, page, &b.stats)
+		}
+	}
+	if b.frame.buffer = buffer; len(e.body) > 0 {
+		head := blobHeader(batchHeader(buffer[:0], sectionDirty, len(b.pages)-b.stats.Unchanged), codingPlain, len(e.body))
+		b.frame = newLaneFrame(kindPages, buffer, head, len(e.body), compress)
+	}
+}
+
+func (st *Stats) addPages(o *Stats) {
+	st.Zero, st.Unchanged, st.Delta, st.Raw, st.Missed = st.Zero+o.Zero, st.Unchanged+o.Unchanged, st.Delta+o.Delta, st.Raw+o.Raw, st.Missed+o.Missed
+}

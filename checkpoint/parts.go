@@ -1,0 +1,90 @@
+package checkpoint
+
+import (
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+const (
+	// headroom precedes Encoder.body in its buffer, so that a part's headers are added without copying it.
+	headroom = 8
+	// partBufferBytes holds any part. A part only grows beyond maxPartBytes by the headers of its last entry.
+	partBufferBytes = maxPartBytes + maxPartBytes/8
+)
+
+// newBody gives the Encoder an empty body in a new buffer.
+func (e *Encoder) newBody() {
+	e.buffer = platform.NewChunk(partBufferBytes)
+	e.body = e.buffer[headroom:headroom]
+}
+
+// part sends a part whose payload is head and body, and adds it to the digest.
+func (e *Encoder) part(w *Writer, k frameKind, head, body []byte) error {
+	e.digest(k, head, body)
+	return w.part(k, head, body)
+}
+
+func (e *Encoder) digest(k frameKind, head, body []byte) {
+	_, _ = e.hash.Write([]byte{byte(k)})
+	_, _ = e.hash.Write(head)
+	_, _ = e.hash.Write(body)
+}
+
+// blob sends head and then e.body as a blob, unless that is empty. It leaves e.body empty.
+func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
+	body := e.body
+	switch e.body = e.buffer[headroom:headroom]; {
+	case len(body) == 0:
+		return nil
+	case e.fitsLane(body):
+		head = blobHeader(head, codingPlain, len(body)) // the lane compresses it
+		return e.toLane(w, k, head, len(body), p.what)
+	}
+	head, body = p.pack(head, body)
+	return e.part(w, k, head, body)
+}
+
+// fitsLane reports that body is large enough, and has not outgrown its buffer.
+func (e *Encoder) fitsLane(body []byte) bool {
+	return e.striping.takes(len(body)) && &body[0] == &e.buffer[headroom]
+}
+
+// toLane gives the buffer, with a body of so many bytes, to a lane.
+func (e *Encoder) toLane(w *Writer, k frameKind, head []byte, bytes int, compress Compression) error {
+	f := newLaneFrame(k, e.buffer, head, bytes, compress)
+	e.newBody()
+	return e.sendOnLane(w, f)
+}
+
+func newLaneFrame(k frameKind, buffer, head []byte, bytes int, compress Compression) LaneFrame {
+	payload := buffer[headroom-len(head) : headroom+bytes]
+	copy(payload, head)
+	return LaneFrame{kind: k, buffer: buffer, payload: payload, compress: compress, sum: xxh3.Hash128(payload).Bytes()}
+}
+
+func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
+	if f.kind.ofEpoch() {
+		e.digest(f.kind, f.sum[:], nil)
+	}
+	start := time.Now()
+	e.striping.queue(f)
+	e.laneBytes, e.laneWait = e.laneBytes+uint64(len(f.payload)), e.laneWait+time.Since(start)
+	return w.send(kindOnLane, []byte{byte(e.striping.next)}, nil)
+}
+
+// Forward sends a Received message, on a lane if it is large. Unless flush is set, it may wait for the epoch that follows.
+func (e *Encoder) Forward(w *Writer, frames []Frame, flush bool) error {
+	body, err := appendFrames(e.body[:0], frames)
+	switch {
+	case err != nil:
+		return err
+	case e.fitsLane(body):
+		return e.toLane(w, kindReceived, nil, len(body), CompressNever)
+	case flush:
+		return w.send(kindReceived, nil, body)
+	}
+	return w.part(kindReceived, nil, body)
+}

@@ -1,0 +1,82 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+)
+
+// A lane is lost after laneChecks in a row without a byte of a frame that is due. That leaves time for two TCP retransmissions, and
+// a stall of this process counts only once.
+const laneChecks, laneCheckEvery = 4, 250 * time.Millisecond
+
+var errLaneStalled = errors.New("no data arrives")
+
+// lane is an additional connection of a stream.
+type lane struct {
+	*checkpoint.LaneReader
+	active atomic.Bool // it has received data since the last check
+	main   *session
+}
+
+// received notes a sign of life without reading the clock.
+func (l *lane) received() {
+	l.active.Store(true)
+	l.main.resumed.Store(true)
+}
+
+// serveLane reads a lane of the current stream until either ends.
+func (x *session) serveLane(m *checkpoint.Lane) error {
+	main := x.s.current.Load()
+	l := &lane{main: main, LaneReader: checkpoint.NewLaneReader(x.reader)}
+	if main == nil || main.host != x.host || main.hello.Stream != m.Stream || !main.lanes[m.Index].CompareAndSwap(nil, l) {
+		return fmt.Errorf("%w: lane %d of stream %#x", errEnded, m.Index, m.Stream)
+	}
+	if err := x.writer.Write(m); err != nil {
+		return err
+	}
+	_ = x.conn.SetDeadline(time.Time{})
+	x.s.running.Go(func() {
+		select {
+		case <-main.gone:
+			x.abort()
+		case <-x.gone:
+		}
+	})
+	x.lane = l
+	l.Run(x.gone)
+	return l.Err()
+}
+
+// fromLane is checkpoint.Reader.FromLane.
+func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
+	l := x.lanes[index].Load()
+	if l == nil {
+		return f, fmt.Errorf("%w: lane %d is not open", checkpoint.ErrCorrupt, index)
+	}
+	if x.reader.Unhurried() {
+		x.courtesy.GiveWay()
+	}
+	x.beginWait()
+	defer x.endWait()
+	for idle := 0; idle < laneChecks; {
+		select {
+		case f, open := <-l.Frames():
+			if !open {
+				return f, l.Err()
+			}
+			x.s.heard()
+			return f, nil
+		case <-x.gone:
+			return f, errEnded
+		case <-time.After(laneCheckEvery):
+			if idle++; l.active.Swap(false) {
+				idle = 0
+			}
+		}
+	}
+	return f, errLaneStalled
+}

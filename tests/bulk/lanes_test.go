@@ -1,0 +1,124 @@
+package bulk
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+func (p *pair) term() pact.Term { a, _ := p.a.roles.Applied(); return a.Term }
+
+func (w *wire) lanesBusy() bool { c := w.conn(lanes); return c != nil && c.bytes.Load() > MiB }
+
+// onLanes returns a protected guest whose writes have used all lanes.
+func onLanes(t *testing.T, mode pact.OutputMode) (*pair, *guest) {
+	p := newPair(t, options{ram: 96 * MiB, disk: diskBytes, mode: mode})
+	g := newGuest(p.a.m)
+	p.protect()
+	p.await("the lanes", func() bool { g.run(p, writing, 16*MiB); return p.wire.lanesBusy() })
+	return p, g
+}
+
+var laneFaults = map[string]func(*counted){
+	"reset":      func(c *counted) { _ = c.SetLinger(0); c.Close() },
+	"black hole": func(c *counted) { c.mute.Store(true) },
+	"garbage":    func(c *counted) { must(c.TCPConn.Write(make([]byte, 64))) },
+}
+
+// The guest neither moves nor loses its protection.
+func TestLostLane(t *testing.T) {
+	for name, fault := range laneFaults {
+		for _, mode := range []pact.OutputMode{"", pact.Mirror} {
+			t.Run(name+"/"+string(mode), func(t *testing.T) {
+				p, g := onLanes(t, mode)
+				term := p.term()
+				fault(p.wire.conn(2))
+				p.await("a new stream", func() bool { g.run(p, ingesting, 32*MiB); return p.wire.conn(lanes+1) != nil })
+				if p.verify(); p.term() != term || p.wire.dials.Load() != lanes+2 {
+					t.Errorf("term %d after %d, and %d connections; want the same term, and one new connection", p.term(), term, p.wire.dials.Load())
+				}
+			})
+		}
+	}
+}
+
+func TestLostLaneDuringSync(t *testing.T) {
+	for _, stage := range []string{"disk", "memory"} {
+		t.Run(stage, func(t *testing.T) {
+			p := newPair(t, options{ram: 256 * MiB, disk: 256 * MiB, link: 128 * MiB})
+			for g, at := newGuest(p.a.m), int64(0); at < p.ram; at += MiB {
+				if stage == "memory" {
+					g.fill(uint64(at), MiB)
+				} else {
+					must(p.a.store.Disks()[0].WriteAt(g.data(MiB), at))
+				}
+			}
+			p.connect()
+			p.await("the lanes", func() bool { return p.wire.lanesBusy() || p.protected() })
+			if c := p.wire.conn(1); c != nil { // on a busy machine the batches may stay too small
+				c.mute.Store(true)
+			}
+			p.await("protection", p.protected)
+			p.settle()
+			if p.verify(); p.b.m.started.Load() {
+				t.Error("the replica took over")
+			}
+		})
+	}
+}
+
+// The replica waits for a lane when the primary dies. It has every write that a client was told of, and nothing of the incomplete epoch.
+func TestFailoverOnLanes(t *testing.T) {
+	p, g := onLanes(t, "")
+	want, lane := bytes.Clone(g.ram.Bytes()), p.wire.conn(1)
+	for i := range lanes {
+		p.wire.conn(1 + i).mute.Store(true)
+	}
+	p.wire.maxConns.Store(1)
+	before := lane.bytes.Load()
+	g.step(nil, func() {
+		for at := uint64(0); at < 32*MiB; at += MiB {
+			g.fill(at, MiB)
+		}
+	})
+	p.await("the epoch", func() bool { return lane.bytes.Load() > before })
+	p.a.roles.Engine().Leave()
+	p.await("the failover", p.b.m.started.Load)
+	copy(g.ram.Bytes(), want)
+	p.verify()
+}
+
+func TestWithoutLanes(t *testing.T) {
+	for name, c := range map[string]struct {
+		old             bool
+		maxConns, dials int64
+	}{"the replica runs 0.4.0": {true, 0, 1}, "a firewall limits connections": {false, 2, 3}} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t, options{ram: 96 * MiB, disk: diskBytes, old: c.old})
+			p.wire.maxConns.Store(c.maxConns)
+			p.protect()
+			g, term := newGuest(p.a.m), p.term()
+			p.await("the attempt", func() bool { g.run(p, writing, 64*MiB); return p.wire.dials.Load() >= c.dials })
+			g.run(p, serving, 16*MiB)
+			if p.verify(); p.term() != term || p.wire.dials.Load() != c.dials {
+				t.Errorf("term %d after %d, and %d connections; want the same term, and %d", p.term(), term, p.wire.dials.Load(), c.dials)
+			}
+		})
+	}
+}
+
+func TestSentDataCrossesOnce(t *testing.T) {
+	const sent = 64 * MiB
+	for old, want := range map[bool]float64{false: 1, true: 2} {
+		p := newPair(t, options{ram: 512 * MiB, disk: MiB, old: old})
+		g := newGuest(p.a.m)
+		p.protect()
+		g.run(p, load{(*guest).send}, MiB)
+		before := p.wire.bytes.Load()
+		g.run(p, load{(*guest).send}, sent)
+		if got := float64(p.wire.bytes.Load()-before) / sent; got > want+0.2 || old && got < 1.5 {
+			t.Errorf("0.4.0: %v: sent data crossed the link %.2f times, want %v", old, got, want)
+		}
+	}
+}
