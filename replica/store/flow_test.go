@@ -50,12 +50,21 @@ func TestFillIsBounded(t *testing.T) {
 	})
 }
 
-// The buffers of a synchronization are recycled only once they are on the disk.
+// Buffers are recycled only once they are on the disk.
 func TestQueuedWritesKeepTheirBuffers(t *testing.T) {
-	s := open(t, config(t.TempDir()))
+	t.Run("sync", func(t *testing.T) { queueChunks(t, true) })
+	t.Run("journal", func(t *testing.T) { queueChunks(t, false) })
+}
+
+func queueChunks(t *testing.T, syncing bool) {
+	cfg := config(t.TempDir())
+	cfg.JournalBytes = 4 << 20
+	s := open(t, cfg)
 	defer s.Close()
-	if err := s.BeginResync(5); err != nil {
-		t.Fatal(err)
+	if syncing {
+		if err := s.BeginResync(5); err != nil {
+			t.Fatal(err)
+		}
 	}
 	slow := make(chan struct{})
 	s.w.submit(func() error { <-slow; return nil })
@@ -64,11 +73,11 @@ func TestQueuedWritesKeepTheirBuffers(t *testing.T) {
 	for e := range epochs {
 		data := platform.NewChunk(platform.ChunkBytes)
 		copy(data, content(e))
-		r, err := s.Reserve([]checkpoint.DiskWrite{{Offset: int64(e * len(data)), Data: data}}, true)
+		r, err := s.Reserve([]checkpoint.DiskWrite{{Offset: int64(e * len(data)), Data: data}}, syncing)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Commit(r, 5, pact.Epoch(e+1), true)
+		s.Commit(r, 5, pact.Epoch(e+1), syncing)
 	}
 	close(slow)
 	if err := s.w.do(func() error { return nil }); err != nil {

@@ -208,8 +208,8 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestOutputFollowsTheMarker$",
 		},
 		{
-			Name: "what the old primary's network card had taken is lost",
-			File: "dataplane/roles/replica.go",
+			Name:  "what the old primary's network card had taken is lost",
+			File:  "dataplane/roles/replica.go",
 			There: `	r.cfg.Machine.Replay(forwarded)`,
 			Wrong: `	if mistaken {
 		forwarded = nil
