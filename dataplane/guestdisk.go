@@ -32,6 +32,9 @@ const (
 	slowTold = 10 * time.Second
 )
 
+// fetches limits the reads from the replica for all disks together. A replica refuses more than 64 at a time, including the scrub's.
+var fetches = make(chan struct{}, 32)
+
 // storage is what a disk is kept in.
 type storage = run.Storage
 
@@ -87,7 +90,10 @@ func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 		more["what"], more["disk"], more["offset"], more["bytes"] = "disk", d.index, off, len(p)
 		return more
 	}
-	if err := d.fetch(d.index, p, off); err != nil {
+	fetches <- struct{}{}
+	err := d.fetch(d.index, p, off)
+	<-fetches
+	if err != nil {
 		return fmt.Errorf("%w; not healed: %w", cause, err)
 	}
 	// The guest has what it asked for. Where the disk does not take it back, it is asked for again the next time.

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// maxLooks is how many ranges of disks are looked at for a primary at a time: a guest's disks have no more workers.
+// maxLooks is how many ranges of disks are looked at for a primary at a time: a primary asks for fewer.
 const maxLooks = 64
 
 // inDisk refuses a range that is not on the disk.

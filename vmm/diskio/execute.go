@@ -118,9 +118,12 @@ func (q *Queue) sync(batch []*Request) {
 	if !wanted {
 		return
 	}
+	before := q.syncs.Load()
 	q.syncing.Lock()
 	defer q.syncing.Unlock()
-	if q.lost == nil && q.unsynced.Swap(false) {
+	// A sync that began during the wait for the lock covers this batch too.
+	if q.lost == nil && q.syncs.Load() == before && q.unsynced.Swap(false) {
+		q.syncs.Add(1)
 		q.lost = q.file.Sync()
 	}
 	for _, r := range batch {
@@ -128,13 +131,22 @@ func (q *Queue) sync(batch []*Request) {
 	}
 }
 
-// writeThrough makes what requests have changed durable before the guest hears of them, where they ask for that.
-func (q *Queue) writeThrough(done []*Request) {
-	var changed []*Request
+// deliver completes executed requests. Write-through requests come last, after a sync. It uses done for itself.
+func (q *Queue) deliver(done []*Request) {
+	var durable []*Request
+	others := done[:0]
 	for _, r := range done {
 		if r.Durable && r.Op.changes() && !r.Failed {
-			changed = append(changed, r)
+			durable = append(durable, r)
+		} else {
+			others = append(others, r)
 		}
 	}
-	q.sync(changed)
+	if len(others) > 0 {
+		q.complete(others)
+	}
+	if len(durable) > 0 {
+		q.sync(durable)
+		q.complete(durable)
+	}
 }

@@ -88,9 +88,6 @@ func (q *Queue) holds(r *Request) *int {
 	return &q.waiting
 }
 
-// slow says that what was executed before the request should not wait for those after it.
-func (r *Request) slow() bool { return r.Op == Zero || r.Op == Discard }
-
 // Request returns a fresh request. The device lock is held.
 func (q *Queue) Request() *Request {
 	var r *Request

@@ -64,6 +64,7 @@ func (q *Queue) putAside(r *Request, why error) {
 func (w *workers) putAside(r *Request, why error, keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.executing--
 	w.remove(r)
 	if !keep {
 		return
@@ -115,11 +116,4 @@ func (w *workers) nextAside() *Request {
 	a.list = slices.Delete(a.list, 0, 1)
 	w.busy = append(w.busy, r)
 	return r
-}
-
-// hasRoom says that a request which had been put aside has been executed.
-func (w *workers) hasRoom() {
-	w.mu.Lock()
-	w.aside.try = true
-	w.mu.Unlock()
 }

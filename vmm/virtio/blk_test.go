@@ -257,9 +257,11 @@ func TestBlkWriteReportedBeforeUsed(t *testing.T) {
 	if reported != 80 {
 		t.Errorf("%d writes reported", reported)
 	}
+	// They don't overlap, so they may land in any order.
+	slices.SortFunc(r.Writes, func(a, b platformtest.Write) int { return int(a.Offset - b.Offset) })
 	for i, w := range r.Writes {
 		if w.Offset != int64(i*sectorSize) || w.Data[0] != byte(i+1) {
-			t.Fatalf("write %d is out of order", i)
+			t.Fatalf("write %d is missing or has the wrong data", i)
 		}
 	}
 }
