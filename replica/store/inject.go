@@ -91,5 +91,5 @@ func (d *Disk) ReadAt(b []byte, off int64) (int, error) {
 	if err := d.injected("read", off, int64(len(b))); err != nil {
 		return 0, err
 	}
-	return d.File.ReadAt(b, off)
+	return d.direct.readAt(d.File, b, off)
 }

@@ -57,3 +57,16 @@ func New(t testing.TB, bytes int64, sector uint32) string {
 		return path
 	}
 }
+
+// Uncached makes a device from New bypass the page cache, so that it has the latency of the storage under the temporary directory.
+func Uncached(t testing.TB, path string) {
+	t.Helper()
+	device, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer device.Close()
+	if err := unix.IoctlSetInt(int(device.Fd()), unix.LOOP_SET_DIRECT_IO, 1); err != nil {
+		t.Skipf("needs loop devices with direct I/O: %v", err)
+	}
+}

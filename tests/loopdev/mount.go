@@ -11,7 +11,12 @@ import (
 // Mount returns the root of a new file system, such as xfs, which is gone after the test. Its path is short enough for sockets.
 func Mount(t testing.TB, kind string, bytes int64, mkfsArgs ...string) string {
 	t.Helper()
-	device := New(t, bytes, 512)
+	return MountDevice(t, New(t, bytes, 512), kind, mkfsArgs...)
+}
+
+// MountDevice is Mount on a device from New.
+func MountDevice(t testing.TB, device, kind string, mkfsArgs ...string) string {
+	t.Helper()
 	if out, err := exec.Command("/sbin/mkfs."+kind, append(mkfsArgs, "-q", device)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v (run make setup): %s", err, out)
 	}
