@@ -130,7 +130,7 @@ func (h *Host) PowerOn(ctx context.Context) error {
 func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 	spec := emulator.Spec{
 		Name: h.Name, Make: h.make, Kernel: h.kernel.Image, Initrd: filepath.Join(h.Dir, "initrd"),
-		CPUs: h.options.CPUs, MemoryMiB: h.options.MemoryMiB,
+		CPUs: h.options.CPUs, MemoryMiB: h.options.MemoryMiB, Nodes: h.options.Nodes,
 		Console:  filepath.Join(h.Dir, "console"),
 		Disks:    []emulator.Disk{{File: h.disk(), Format: h.make.DiskFormat(), Serial: "data"}},
 		Switches: h.lab.switches, Batch: true,

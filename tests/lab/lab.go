@@ -74,6 +74,8 @@ type HostOptions struct {
 	Data                     map[string]string // besides Options.Data
 	// Slower lowers the rate of its time stamp counter by so many percent. Only Bochs does that; QEMU's processors could not scale it.
 	Slower int
+	// Nodes is the number of NUMA nodes of an AMD host.
+	Nodes int
 }
 
 func (o Options) withDefaults() Options {

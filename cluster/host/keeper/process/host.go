@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/numa"
 )
 
 // Host starts the processes of a host's guests, and finds those that an earlier daemon has started.
@@ -19,11 +20,12 @@ type Host struct {
 	cfg      *config.Config
 	log      *zap.Logger
 	confiner confiner
+	nodes    nodeClaims
 }
 
 // NewHost makes the Host of a configuration.
 func NewHost(cfg *config.Config, log *zap.Logger) *Host {
-	return &Host{cfg: cfg, log: log, confiner: confiner{cfg: cfg}}
+	return &Host{cfg: cfg, log: log, confiner: confiner{cfg: cfg}, nodes: nodeClaims{claims: map[*numa.Claim]<-chan struct{}{}}}
 }
 
 // Start starts a process for a guest. The daemon talks to it until ctx ends, and the process lives on. events is called with Ready, Said, Asks and
@@ -32,13 +34,17 @@ func (h *Host) Start(ctx context.Context, c link.ProcessConfig, events func(any)
 	if err := h.confiner.confine(&c); err != nil {
 		return nil, err
 	}
-	return spawn(ctx, program(h.cfg), c, h.cfg.ProcessDir(), h.log, events)
+	return h.nodes.start(numa.Managed(), c, func() (*Process, error) {
+		return spawn(ctx, program(h.cfg), c, h.cfg.ProcessDir(), h.log, events)
+	})
 }
 
 // Adopt finds the living processes that an earlier daemon of this host has started. It fails where it can't be sure to have found all.
 func (h *Host) Adopt(ctx context.Context, events func(guest string) func(any)) ([]*Process, error) {
 	at := home{host: h.cfg.Name, dir: h.cfg.ProcessDir(), pki: h.cfg.PKIDir(), guests: h.cfg.GuestsDir()}
-	return adopt(ctx, program(h.cfg), at, h.log, events)
+	found, err := adopt(ctx, program(h.cfg), at, h.log, events)
+	h.nodes.adopt(numa.Managed(), found)
+	return found, err
 }
 
 // KeepCertificates copies renewed certificates to where processes read them, until ctx ends.

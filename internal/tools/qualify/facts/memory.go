@@ -31,6 +31,8 @@ type Memory struct {
 	SwapOff bool
 	// ReservedBytes are set aside as huge pages, and free.
 	ReservedBytes uint64
+
+	NUMA NUMA
 }
 
 var (
@@ -50,7 +52,7 @@ func (m Memory) Checks() []report.Check {
 	if m.Controllers > 0 {
 		checks = append(checks, m.errors())
 	}
-	return append(checks, m.overcommit(), m.swap())
+	return append(checks, m.overcommit(), m.swap(), m.NUMA.check())
 }
 
 func (m Memory) room() report.Check {

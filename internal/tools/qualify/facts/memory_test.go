@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"syscall"
 	"testing"
 
 	"github.com/pollux-ha/pollux/fencing/edac"
@@ -36,6 +37,10 @@ func TestMemory(t *testing.T) {
 		{"no overcommitment", with(func(m *Memory) { m.Overcommit = 2 }), []answer{{"warning memory.overcommit", "vm.overcommit_memory = 0"}}},
 		{"Debian's default partitions", with(func(m *Memory) { m.SwapBytes = 1 << 30 }), []answer{{"warning memory.swap", "MemorySwapMax=0"}}},
 		{"swap that guests don't use", with(func(m *Memory) { m.SwapBytes, m.SwapOff = 1<<30, true }), nil},
+		{"two sockets", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, Balancing: true} }), nil},
+		{"two sockets, in a container", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, Balancing: true, PolicyError: syscall.EPERM} }), []answer{{"warning memory.numa", "dirty pages"}}},
+		{"the same without balancing", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, PolicyError: syscall.EPERM} }), []answer{{"warning memory.numa", "CAP_SYS_NICE"}}},
+		{"a socket without memory", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, Memoryless: 1} }), []answer{{"warning memory.numa", "no memory"}}},
 		{"full", with(func(m *Memory) { m.AvailableBytes = 500 << 20 }), []answer{{"warning memory.room", "500 MiB free"}}},
 		{"all in huge pages", with(func(m *Memory) { m.AvailableBytes, m.ReservedBytes = 500<<20, 180<<30 }), []answer{{"warning memory.room", "vm.nr_hugepages"}}},
 	} {

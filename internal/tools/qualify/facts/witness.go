@@ -20,7 +20,7 @@ func Witness(hypervisor string) report.Check {
 }
 
 // forGuests are checks, or all whose ID begins so, of what only guests need.
-var forGuests = []string{"memory.room", "memory.overcommit", "memory.swap", "clock.source", "clock.counter", "network.bridge"}
+var forGuests = []string{"memory.room", "memory.overcommit", "memory.swap", "memory.numa", "clock.source", "clock.counter", "network.bridge"}
 
 // MattersToWitness says whether a check is of interest on a machine that runs no guests.
 func MattersToWitness(c report.Check) bool {

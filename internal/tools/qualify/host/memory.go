@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/fencing/edac"
+	"github.com/pollux-ha/pollux/internal/base/numa"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/facts"
 )
 
@@ -16,7 +17,7 @@ func (s system) memory(p processors, hypervisor, daemon string) (facts.Memory, e
 	m := facts.Memory{
 		TotalBytes: kib(info["MemTotal"]), AvailableBytes: kib(info["MemAvailable"]), SwapBytes: kib(info["SwapTotal"]),
 		ReservedBytes: uint64(s.number("proc/sys/vm/nr_hugepages")) * kib(info["Hugepagesize"]),
-		Vendor:        p.vendor, Hypervisor: hypervisor,
+		Vendor:        p.vendor, Hypervisor: hypervisor, NUMA: s.numa(),
 		Overcommit: int(s.number("proc/sys/vm/overcommit_memory")),
 		SwapOff:    daemon != "" && s.text("sys/fs/cgroup", daemon, "memory.swap.max") == "0",
 	}
@@ -68,4 +69,19 @@ func correction(table []byte) string {
 		table = table[min(i+2, len(table)):]
 	}
 	return ""
+}
+
+func (s system) numa() facts.NUMA {
+	nodes := numa.Read(s.path("sys"))
+	f := facts.NUMA{Nodes: len(nodes), Balancing: s.number("proc/sys/kernel/numa_balancing") != 0}
+	for _, n := range nodes {
+		f.LargestBytes = max(f.LargestBytes, n.Bytes)
+		if n.Bytes == 0 && n.CPUs.Count() > 0 {
+			f.Memoryless++
+		}
+	}
+	if len(nodes) > 1 {
+		f.PolicyError = numa.Probe()
+	}
+	return f
 }

@@ -58,7 +58,7 @@ var libvirtReasons = map[string]string{
 	"resource":       "managed automatically by Pollux",
 	"memtune":        "managed automatically by Pollux",
 	"cputune":        "managed automatically by Pollux",
-	"numatune":       "managed automatically by Pollux",
+	"numatune":       "each host chooses a NUMA node with room for the guest, or interleaves its memory",
 	"blkiotune":      "managed automatically by Pollux",
 	"commandline":    "QEMU-specific options: check whether the guest depends on them",
 	"override":       "QEMU-specific options: check whether the guest depends on them",

@@ -30,6 +30,7 @@ type Spec struct {
 	// such hosts have hung or crashed (QEMU 10.0, now and then also as the lab mends it).
 	CPUs      int
 	MemoryMiB int // as much of it as the Make can give
+	Nodes     int // NUMA nodes, which share CPUs and memory equally. Only QEMU has them
 	Disks     []Disk
 	Cards     []Card
 	Console   string // file that the serial console is added to
