@@ -47,7 +47,10 @@ func BenchmarkCached(b *testing.B) {
 				for b.Loop() {
 					open.Add(depth)
 					m.Do(func() {
-						for range depth {
+						for i := range depth {
+							if i > 0 && i*size%TakeMax == 0 { // as devices do
+								q.Wake()
+							}
 							r := q.Request()
 							op(r, requests*int64(size)%f.Size(), size)
 							q.Submit(r)

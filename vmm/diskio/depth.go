@@ -37,7 +37,7 @@ func newDepth(queues int) depth {
 // deep reports that requests wait for the storage.
 func (d *depth) deep() bool { return max(d.reads, d.writes) > deepScore }
 
-func (d *depth) stalled() { d.reads = max(d.reads, deepScore+readWeight) }
+func (d *depth) stalled() { d.reads = max(d.reads, deepScore+2) }
 
 func (d *depth) observe(op Op, bytes int, took time.Duration) {
 	if op == Write {
