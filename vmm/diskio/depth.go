@@ -9,8 +9,8 @@ const (
 	// A request that takes longer than cachedTime plus cachedTimePerKiB has waited for the storage.
 	cachedTime       = 40 * time.Microsecond
 	cachedTimePerKiB = 500 * time.Nanosecond
-	// stallTime without a result means the same.
-	stallTime = time.Millisecond
+	// stallTime without a result means the same. A shorter timer measurably slows cached requests.
+	stallTime = 5 * time.Millisecond
 	// overloadTime is a latency at which a deeper queue only makes healthy storage look hung.
 	overloadTime = 500 * time.Millisecond
 
@@ -37,7 +37,7 @@ func newDepth(queues int) depth {
 // deep reports that requests wait for the storage.
 func (d *depth) deep() bool { return max(d.reads, d.writes) > deepScore }
 
-func (d *depth) stalled() { d.reads = max(d.reads, deepScore+2) }
+func (d *depth) stalled() { d.reads = max(d.reads, deepScore+readWeight) }
 
 func (d *depth) observe(op Op, bytes int, took time.Duration) {
 	if op == Write {
