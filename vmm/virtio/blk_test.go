@@ -382,7 +382,7 @@ func TestBlkResetForgetsRequests(t *testing.T) {
 	d := newDisk(t, r, 0)
 	begun := r.file.hold()
 	old := d.write(0, sectors('o', 1))
-	d.write(1, sectors('n', 1))
+	d.write(0, sectors('n', 2)) // overlaps, so it can't begin
 	d.queue().Kick()
 	<-begun
 	d.Start(t, 0)
