@@ -3,6 +3,7 @@ package standby
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net"
@@ -65,6 +66,9 @@ func newHost(t *testing.T) *host {
 	uplinktest.Bridge(t, "br0")
 	h.uplink, h.other, h.guest = h.addPort("uplink"), h.addPort("other"), h.addPort(taps.Name("g", 0))
 	t.Cleanup(h.buffer.close)
+	if err := h.buffer.injector.open(nil); errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
+		t.Skipf("needs a kernel with tc: %v", err)
+	}
 	h.refresh()
 	h.send(h.uplink, packet(guestMAC, broadcast, 0, ""))
 	h.await("the kernel had enabled timestamps", func() bool { // until then a frame gets the time at which it is read
@@ -205,7 +209,10 @@ func TestFiltersApplyToReplay(t *testing.T) {
 			}
 			h := newHost(t)
 			for _, c := range commands {
-				h.do(c)
+				argv := strings.Fields(c)
+				if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
+					t.Skipf("needs %s and its kernel modules: %v: %s", argv[0], err, out)
+				}
 			}
 			h.send(h.uplink, datagram(client, "allowed"))
 			h.send(h.other, datagram(neighbour, "filtered"))
