@@ -102,8 +102,8 @@ func latencyChart(rows []Row) svg {
 
 // takeoverChart divides the time without a reply after a fault.
 func takeoverChart(rows []Row) svg {
-	c := plot.Bars{Title: "Failover time, from fault to first reply", Unit: "milliseconds, median of each phase",
-		Series: []string{"detect", "decide", "activate", "announce", "first reply"}}
+	c := plot.Bars{Title: "Failover time", Unit: "milliseconds, median of each phase",
+		Series: []string{"detect", "decide", "activate", "announce", "remainder"}}
 	for _, r := range rows {
 		if r.ID != "P4" || r.Phases == nil || r.Samples == 0 {
 			continue
