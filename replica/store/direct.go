@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"sync/atomic"
@@ -40,6 +41,10 @@ func (d *directIO) open(f *os.File) {
 	}
 }
 
+func (d *directIO) suits(p []byte, offset int64) bool {
+	return d.file != nil && len(p) >= directMinBytes && blockfile.Aligned(p, offset, d.block)
+}
+
 func (d *directIO) readAt(buffered *os.File, p []byte, offset int64) (int, error) {
 	return d.transfer(blockfile.ReadAt, buffered, p, offset, func() bool {
 		var stat unix.Cachestat_t
@@ -53,7 +58,7 @@ func (d *directIO) writeAt(buffered *os.File, p []byte, offset int64) (int, erro
 }
 
 func (d *directIO) transfer(op func(*os.File, []byte, int64) (int, error), buffered *os.File, p []byte, offset int64, pays func() bool) (int, error) {
-	if d.file == nil || len(p) < directMinBytes || !blockfile.Aligned(p, offset, d.block) {
+	if !d.suits(p, offset) {
 		return op(buffered, p, offset)
 	}
 	defer d.large.Add(-1)
@@ -78,3 +83,20 @@ func (d *directIO) close() error {
 	}
 	return d.file.Close()
 }
+
+// journalFile writes large records directly. They are flushed at once, and read only after a crash.
+type journalFile struct {
+	*os.File
+	direct directIO
+}
+
+func (f *journalFile) WriteAt(p []byte, offset int64) (int, error) {
+	if f.direct.suits(p, offset) {
+		if n, err := blockfile.WriteAt(f.direct.file, p, offset); err == nil {
+			return n, nil
+		}
+	}
+	return f.File.WriteAt(p, offset)
+}
+
+func (f *journalFile) Close() error { return errors.Join(f.direct.close(), f.File.Close()) }

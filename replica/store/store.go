@@ -85,7 +85,7 @@ type Store struct {
 	count    atomic.Int32            // so many of them are the guest's
 	changing sync.Mutex              // held while disks grow, come or go
 	marks    []mark.Mark             // owned by the worker after Open
-	jfile    *os.File
+	jfile    *journalFile
 
 	record  *changes.Record // nil: none
 	rfile   *os.File
@@ -212,7 +212,8 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	if err != nil {
 		return nil, fmt.Errorf("open the disk journal: %w", err)
 	}
-	s.jfile = f
+	s.jfile = &journalFile{File: f}
+	s.jfile.direct.open(f)
 	// Reserved space must not run out because the file system has.
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil && err != unix.EOPNOTSUPP {
 		return nil, fmt.Errorf("allocate %d bytes for the disk journal %s (free up disk space, or set journal_bytes lower): %w", size, cfg.Journal, err)
@@ -225,9 +226,9 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	}
 	// The journal is valid only for whole disks. For one that is being overwritten it is ignored.
 	keep := mark.Worst(s.marks).State != mark.Inconsistent
-	var file journal.File = f
+	var file journal.File = s.jfile
 	if cfg.WrapJournal != nil {
-		file = cfg.WrapJournal(f)
+		file = cfg.WrapJournal(file)
 	}
 	return recoverJournal(watchedJournal{file, &s.watch, &vitals.File{Journal: true}}, size, files, keep)
 }
@@ -257,31 +258,6 @@ func recoverJournal(f journal.File, size int64, disks []file, keep bool) (*journ
 
 func fits(disks []file, w *checkpoint.DiskWrite) bool {
 	return int(w.Disk) < len(disks) && w.Offset >= 0 && w.Len() <= disks[w.Disk].Size()-w.Offset
-}
-
-// applyWrites writes to the disks and returns how many bytes it has written. pause is called during long writes.
-func applyWrites(disks []file, writes []checkpoint.DiskWrite, pause func() error) (int64, error) {
-	var bytes int64
-	for i := range writes {
-		w := &writes[i]
-		if !fits(disks, w) {
-			return bytes, fmt.Errorf("write of %d bytes at %d of disk %d, which is not there", w.Len(), w.Offset, w.Disk)
-		}
-		d := disks[w.Disk]
-		var n int64
-		var err error
-		if w.Zeros > 0 {
-			n, err = zero(d, w, pause)
-			n += zeroCost
-		} else {
-			_, err = d.WriteAt(w.Data, w.Offset)
-			n = int64(len(w.Data))
-		}
-		if bytes += n; err != nil {
-			return bytes, fmt.Errorf("write %d bytes at %d of disk %d: %w", w.Len(), w.Offset, w.Disk, err)
-		}
-	}
-	return bytes, nil
 }
 
 // Sizes are the disks' sizes in bytes.

@@ -44,6 +44,7 @@ var stages = []struct {
 	{"send", "checkpoint.inParallel", lanes},
 	{"receive", "bulk.plainReceive", 1},
 	{"store", "store.(*worker).run", 1},
+	{"store", "store.applyInParallel", 1},
 	{"store", "bulk.plainStore", 1},
 	{"digest", "store.(*Store).digests", 1},
 }
