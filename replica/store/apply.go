@@ -46,9 +46,9 @@ func applyInParallel(disks []file, writes []checkpoint.DiskWrite) (bytes int64, 
 	errs := make([]error, len(writes))
 	for i := range writes {
 		bytes += writes[i].Len()
-		inFlight := &openDisk(disks, int(writes[i].Disk)).direct.large
-		inFlight.Add(1) // otherwise the first one would count as a lone transfer
-		defer inFlight.Add(-1)
+		batch := &openDisk(disks, int(writes[i].Disk)).direct.batch
+		batch.Store(true)
+		defer batch.Store(false)
 		all.Go(func() { _, errs[i] = applyWrite(disks, &writes[i], nil) })
 	}
 	all.Wait()

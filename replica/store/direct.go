@@ -30,6 +30,7 @@ type directIO struct {
 	block  int64
 	large  atomic.Int32 // eligible transfers in flight
 	paused atomic.Bool
+	batch  atomic.Bool // a replica writes in parallel, so no transfer is alone and no buffered write waits
 }
 
 // open reopens f for direct I/O, if that is possible. A confined process can't.
@@ -62,7 +63,7 @@ func (d *directIO) transfer(op func(*os.File, []byte, int64) (int, error), buffe
 		return op(buffered, p, offset)
 	}
 	defer d.large.Add(-1)
-	if d.large.Add(1) == 1 || d.paused.Load() || !pays() {
+	if alone := d.large.Add(1) == 1; (alone || d.paused.Load()) && !d.batch.Load() || !pays() {
 		return op(buffered, p, offset)
 	}
 	began := time.Now()
