@@ -3,9 +3,11 @@ package bulk
 import (
 	"crypto/rand"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -13,48 +15,64 @@ import (
 )
 
 const (
-	payload = GiB
+	payload = 2 * GiB
 	gib     = float64(payload) / GiB
 )
 
 // BenchmarkCost measures the data path on an unlimited link. Run it with -benchtime 1x.
 func BenchmarkCost(b *testing.B) {
-	var baseline cost
-	b.Run("plain", func(b *testing.B) { baseline = plain(b) })
+	costs := map[string]cost{}
+	run := func(name string, load func(*testing.B) cost) {
+		b.Run(name, func(b *testing.B) { costs[name] = load(b) })
+	}
+	var before cost
+	b.Run("plain", func(b *testing.B) { before = plain(b) })
 	for _, c := range []struct {
 		name string
 		mode pact.OutputMode
 		load load
 	}{{"write", "", writing}, {"ingest", "", ingesting}, {"serve", "", serving}, {"mirror", pact.Mirror, ingesting}} {
-		b.Run(c.name, func(b *testing.B) {
+		run(c.name, func(b *testing.B) cost {
 			p := newPair(b, options{ram: buffers + pageCache, disk: diskBytes, mode: c.mode})
 			g := newGuest(p.a.m)
 			p.protect()
 			p.awaitBase()
 			g.run(p, writing, pageCache) // touches the memory and the disks of both copies
 			g.run(p, c.load, pageCache)  // and the buffers
-			measure(b, p.wire, baseline, func() { g.run(p, c.load, payload) })
+			measured := measure(b, p.wire, func() { g.run(p, c.load, payload) })
 			p.verify()
+			return measured
 		})
 	}
-	b.Run("memory-sync", func(b *testing.B) {
+	run("memory-sync", func(b *testing.B) cost {
 		p := newPair(b, options{ram: payload, disk: MiB})
 		for g, at := newGuest(p.a.m), uint64(0); at < payload; at += MiB {
 			g.fill(at, MiB)
 		}
-		measure(b, p.wire, baseline, p.protect)
+		measured := measure(b, p.wire, p.protect)
 		p.settle()
 		p.verify()
+		return measured
 	})
-	b.Run("qemu-multifd", func(b *testing.B) { multifd(b, baseline) })
-	b.Run("disk-sync", func(b *testing.B) {
+	run("qemu-multifd", multifd)
+	run("disk-sync", func(b *testing.B) cost {
 		p := newPair(b, options{ram: 32 * MiB, disk: payload})
 		for g, at := newGuest(p.a.m), int64(0); at < payload; at += MiB {
 			must(p.a.store.Disks()[0].WriteAt(g.data(MiB), at))
 		}
 		must(0, p.a.store.Disks()[0].Sync())
-		measure(b, p.wire, baseline, func() { p.protect(); p.settle() })
+		measured := measure(b, p.wire, func() { p.protect(); p.settle() })
 		p.verify()
+		return measured
+	})
+	b.Run("plain-again", func(b *testing.B) {
+		best := plain(b)
+		if before.total > 0 && before.ceiling() > best.ceiling() {
+			best = before
+		}
+		for _, name := range slices.Sorted(maps.Keys(costs)) {
+			b.Logf("%s / the faster plain run: ceiling %.2f, CPU %.2f", name, costs[name].ceiling()/best.ceiling(), costs[name].total/best.total)
+		}
 	})
 }
 
@@ -71,7 +89,7 @@ func plain(b *testing.B) cost {
 		done <- true
 	})
 	plainSend(w, from, diskBytes, done)
-	return measure(b, w, cost{}, func() { plainSend(w, from, payload, done) })
+	return measure(b, w, func() { plainSend(w, from, payload, done) })
 }
 
 func plainSend(w *wire, from []byte, bytes int, done <-chan bool) {

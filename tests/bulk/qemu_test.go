@@ -61,7 +61,7 @@ func (q *qemu) call(command, arguments string) migration {
 func (q *qemu) cpuSeconds() float64 { return must(must(procfs.NewProc(q.pid)).Stat()).CPUTime() }
 
 // multifd migrates as much memory as memory-sync copies, over as many TLS connections. Its ceiling assumes that they share all work evenly.
-func multifd(b *testing.B, baseline cost) {
+func multifd(b *testing.B) cost {
 	dir, memory := b.TempDir(), make([]byte, payload)
 	rand.Read(memory)
 	must(0, os.WriteFile(filepath.Join(dir, "keys.psk"), fmt.Appendf(nil, "qemu:%x\n", memory[:32]), 0o600))
@@ -77,5 +77,7 @@ func multifd(b *testing.B, baseline cost) {
 		}
 	}
 	send, receive = (from.cpuSeconds()-send)/gib, (to.cpuSeconds()-receive)/gib
-	cost{total: send + receive, stages: map[string]float64{"send": send / lanes, "receive": receive / lanes}}.report(b, baseline, time.Since(start))
+	c := cost{total: send + receive, stages: map[string]float64{"send": send / lanes, "receive": receive / lanes}}
+	c.report(b, time.Since(start))
+	return c
 }

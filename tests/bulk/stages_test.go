@@ -82,8 +82,8 @@ func (c *cost) add(s *profile.Sample, seconds float64) {
 	}
 }
 
-// measure profiles work that moves payload bytes, and reports its cost, also in relation to a baseline if there is one.
-func measure(b *testing.B, w *wire, baseline cost, work func()) cost {
+// measure profiles work that moves payload bytes, and reports its cost.
+func measure(b *testing.B, w *wire, work func()) cost {
 	var samples bytes.Buffer
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -102,20 +102,16 @@ func measure(b *testing.B, w *wire, baseline cost, work func()) cost {
 	}
 	b.ReportMetric(float64(w.bytes.Load()-sent)/payload, "link/payload")
 	b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/payload, "garbage/payload")
-	c.report(b, baseline, elapsed)
+	c.report(b, elapsed)
 	return c
 }
 
-func (c cost) report(b *testing.B, baseline cost, elapsed time.Duration) {
+func (c cost) report(b *testing.B, elapsed time.Duration) {
 	b.Logf("seconds per GiB of each stage: %s", c)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(c.ceiling(), "ceiling-MiB/s")
 	b.ReportMetric(1024*gib/elapsed.Seconds(), "observed-MiB/s")
 	b.ReportMetric(c.total, "cpu-s/GiB")
-	if baseline.total > 0 {
-		b.ReportMetric(c.ceiling()/baseline.ceiling(), "ceiling/plain")
-		b.ReportMetric(c.total/baseline.total, "cpu/plain")
-	}
 }
 
 func (c cost) String() string {
