@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -78,7 +79,7 @@ func (c *Capture) copyChunk(ram []byte, i int) {
 		for n < len(pages) && int(pages[n]) == first+n {
 			n++
 		}
-		to, pages = to[copy(to, ram[first*memory.PageSize:(first+n)*memory.PageSize]):], pages[n:]
+		to, pages = to[bulkcopy.Copy(to, ram[first*memory.PageSize:(first+n)*memory.PageSize]):], pages[n:]
 	}
 }
 

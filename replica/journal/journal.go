@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
 )
 
 const (
@@ -329,8 +330,8 @@ func (j *Journal) encode(e Epoch) {
 		j.buf = le.AppendUint64(j.buf, uint64(w.Offset))
 		j.buf = le.AppendUint64(j.buf, uint64(w.Len()))
 		_, _ = j.hash.Write(j.buf[len(j.buf)-writeHeader:])
-		for piece := range slices.Chunk(w.Data, 4*block) { // hashed while it is in the CPU's cache
-			j.buf = append(j.buf, piece...)
+		for piece := range slices.Chunk(w.Data, 16*block) { // hashed while it is in the CPU's cache
+			j.buf = j.buf[:len(j.buf)+bulkcopy.Copy(j.buf[len(j.buf):size], piece)]
 			_, _ = j.hash.Write(piece)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime/debug"
 	"unsafe"
+
+	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
 )
 
 // ErrDamaged says that a page can't be read any more, and that nobody has mended it.
@@ -167,7 +169,7 @@ func guardedCopy(dst, src []byte) (fault uintptr) {
 			fault = FaultAddress(r)
 		}
 	}()
-	copy(dst, src)
+	bulkcopy.Copy(dst, src)
 	return 0
 }
 

@@ -1,0 +1,25 @@
+// Package bulkcopy copies large buffers that are not in the CPU's cache. It prefetches across page boundaries, where the hardware does not.
+package bulkcopy
+
+import "golang.org/x/sys/cpu"
+
+const (
+	minBytes  = 32 << 10
+	stepBytes = 128
+	// callBytes bounds the time in which the goroutine can't be preempted.
+	callBytes = 256 << 10
+)
+
+// Copy is the built-in copy for slices that don't overlap.
+func Copy(dst, src []byte) int {
+	n, at := min(len(dst), len(src)), 0
+	for n-at >= minBytes && cpu.X86.HasAVX2 {
+		piece := min(n-at, callBytes) &^ (stepBytes - 1)
+		copyAVX2(&dst[at], &src[at], piece)
+		at += piece
+	}
+	return at + copy(dst[at:], src[at:])
+}
+
+//go:noescape
+func copyAVX2(dst, src *byte, n int)
