@@ -133,3 +133,9 @@ func Await(ctx context.Context, s Server, every, patience time.Duration) error {
 		}
 	}
 }
+
+// Median needs at least one value.
+func Median(values []float64) float64 {
+	v := slices.Sorted(slices.Values(values))
+	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+}

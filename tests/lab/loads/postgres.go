@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -28,6 +29,17 @@ const databaseTarget = 0.7
 // tlsClients is the most clients that use TLS. The handshakes of more would take an emulated host longer than their requests.
 const tlsClients = 16
 
+// branchesScript is a transaction that rarely waits for a lock. At scale 1, all of pgbench's own update the same row.
+//
+//go:embed branches.sql
+var branchesScript []byte
+
+const branchesSchema = `CREATE TABLE IF NOT EXISTS branches (LIKE pgbench_branches INCLUDING ALL);
+CREATE TABLE IF NOT EXISTS tellers (LIKE pgbench_tellers INCLUDING ALL);
+INSERT INTO branches SELECT n, 0 FROM generate_series(1, 100) n ON CONFLICT DO NOTHING;
+INSERT INTO tellers SELECT n, (n + 9) / 10, 0 FROM generate_series(1, 1000) n ON CONFLICT DO NOTHING;
+`
+
 // postgres is the server with pgbench as its clients.
 type postgres struct {
 	clients
@@ -49,6 +61,7 @@ func (p *postgres) Cases() []Case {
 	}{
 		{"reads", "--select-only", p.transactions, 24},
 		{"transactions", "--builtin=tpcb-like", (p.transactions + 3) / 4, 1},
+		{"transactions, 100 branches", "--file=" + p.branchesFile(), (p.transactions + 3) / 4, 1},
 	} {
 		for _, clients := range p.counts {
 			n := max(s.transactions/clients, s.each) * clients
@@ -60,6 +73,8 @@ func (p *postgres) Cases() []Case {
 	}
 	return all
 }
+
+func (p *postgres) branchesFile() string { return filepath.Join(p.dir, "branches.sql") }
 
 // bench has so many clients make so many transactions together.
 func (p *postgres) bench(ctx context.Context, option string, clients, transactions int) (r Result, err error) {
@@ -148,9 +163,13 @@ func (p *postgres) WarmUp(ctx context.Context) error {
 		}
 		p.scaled = true
 	}
+	if err := errors.Join(p.execute(ctx, []byte(branchesSchema)), os.WriteFile(p.branchesFile(), branchesScript, 0o600)); err != nil {
+		return fmt.Errorf("create 100 branches: %w", err)
+	}
 	_, reads := p.bench(ctx, "--select-only", 4, 2*p.transactions)
 	_, writes := p.bench(ctx, "--builtin=tpcb-like", 4, p.transactions/10)
-	return errors.Join(reads, writes)
+	_, spread := p.bench(ctx, "--file="+p.branchesFile(), 4, p.transactions/10)
+	return errors.Join(reads, writes, spread)
 }
 
 // cheapenLogin stores the password with one SCRAM iteration (RFC 5802). pgbench's rate excludes connecting, but 4,096 iterations
@@ -163,8 +182,14 @@ func (p *postgres) cheapenLogin(ctx context.Context) error {
 	}
 	const salt = "lab"
 	salted, encode := mac([]byte(images.Password), salt+"\x00\x00\x00\x01"), base64.StdEncoding.EncodeToString
-	stored, script := sha256.Sum256(mac(salted, "Client Key")), filepath.Join(p.dir, "password.sql")
+	stored := sha256.Sum256(mac(salted, "Client Key"))
 	sql := fmt.Appendf(nil, "ALTER ROLE CURRENT_USER PASSWORD 'SCRAM-SHA-256$1:%s$%s:%s';\n", encode([]byte(salt)), encode(stored[:]), encode(mac(salted, "Server Key")))
+	return p.execute(ctx, sql)
+}
+
+// execute runs SQL statements once.
+func (p *postgres) execute(ctx context.Context, sql []byte) error {
+	script := filepath.Join(p.dir, "once.sql")
 	if err := os.WriteFile(script, sql, 0o600); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func TestModes(t *testing.T) {
 
 func TestMedian(t *testing.T) {
 	for want, values := range map[float64][]float64{7: {7}, 2: {90, 1, 2}, 3: {4, 90, 1, 2}} {
-		if got := median(values); got != want {
+		if got := loads.Median(values); got != want {
 			t.Errorf("median(%v) = %v, want %v", values, got, want)
 		}
 	}

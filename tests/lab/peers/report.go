@@ -83,7 +83,7 @@ func (r *report) writeTable(w io.Writer) {
 	for _, kind := range []struct {
 		name string
 		cell func(served) string
-	}{{"a second", served.rate}, {"ms at p50", served.median}, {"us of each host's processors", served.spent}} {
+	}{{"a second", served.rate}, {"of the higher baseline", r.ratio}, {"ms at p50", served.median}, {"us of each host's processors", served.spent}} {
 		for _, c := range r.cases(kind.cell) {
 			row(c+", "+kind.name, func(s *system) string {
 				if i := slices.IndexFunc(s.Served, func(f served) bool { return f.Case == c }); i >= 0 {
@@ -126,6 +126,28 @@ func (r *report) cases(cell func(served) string) (names []string) {
 		}
 	}
 	return names
+}
+
+// The systems that are the baseline.
+const (
+	aloneBefore = "Pollux, alone"
+	aloneAfter  = "Pollux, alone again"
+)
+
+// ratio compares a rate with the higher baseline. It needs both.
+func (r *report) ratio(f served) string {
+	var baselines []float64
+	for _, s := range r.Systems {
+		for _, b := range s.Served {
+			if (s.Name == aloneBefore || s.Name == aloneAfter) && b.Case == f.Case && b.PerSecond > 0 {
+				baselines = append(baselines, b.PerSecond)
+			}
+		}
+	}
+	if len(baselines) < 2 {
+		return none
+	}
+	return figure("%.3f", f.PerSecond/slices.Max(baselines))
 }
 
 func figure(format string, v float64) string {

@@ -73,3 +73,16 @@ func TestPauses(t *testing.T) {
 		t.Errorf("%s, %s", p.rate(), p.length())
 	}
 }
+
+func TestRatioUsesTheHigherBaseline(t *testing.T) {
+	r := report{Systems: []*system{
+		{Name: aloneBefore, Served: []served{{Case: "rises", PerSecond: 200}, {Case: "falls", PerSecond: 500}, {Case: "fails", PerSecond: 200}}},
+		{Name: "QEMU", Served: []served{{Case: "rises", PerSecond: 900}}},
+		{Name: aloneAfter, Served: []served{{Case: "rises", PerSecond: 400}, {Case: "falls", PerSecond: 200}, {Case: "fails"}}},
+	}}
+	for name, want := range map[string]string{"rises": "0.250", "falls": "0.200", "fails": none} {
+		if got := r.ratio(served{Case: name, PerSecond: 100}); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -57,14 +56,8 @@ func (t *trial) measure(ctx context.Context, c loads.Case, hosts []*testbed.Mach
 		t.tell("%s, run %d of %d: %.1f a second", c.Name, run+1, t.runs, r.Rate)
 		rates, p50s = append(rates, r.Rate), append(p50s, milliseconds(r.Median))
 	}
-	f.PerSecond, f.MedianMs = median(rates), median(p50s)
+	f.PerSecond, f.MedianMs = loads.Median(rates), loads.Median(p50s)
 	return f, look(+1)
-}
-
-// median needs at least one value.
-func median(values []float64) float64 {
-	v := slices.Sorted(slices.Values(values))
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
 // awaitServer makes the clients of the trial's lab, and waits until the guest's server is ready for them.
