@@ -96,6 +96,9 @@ type pageJob struct {
 // minSharedChunks take longer than waking a thread.
 const minSharedChunks = 4
 
+// minPageWorkers is the number of threads that share the work for a guest with fewer vCPUs, if the host has more CPUs than that.
+const minPageWorkers = 4
+
 func (j *pageJob) pending() bool { return j != nil && j.next.Load() < j.chunks }
 
 // run takes chunks until none is left. A damaged page must not kill the process: the fault is a panic that ends here.
@@ -119,15 +122,19 @@ func (j *pageJob) run(ram []byte) {
 	}
 }
 
-// shareWork runs work for each chunk, with the help of the other vCPUs' threads if that pays. It is called in a pause.
+// shareWork runs work for each chunk, with the help of the other vCPUs' threads and spare CPUs if that pays. It is called in a pause.
 func (m *Machine) shareWork(c *Capture, chunks int, work chunkWork) error {
 	g, job := &m.gate, &m.pause.job
 	*job = pageJob{chunks: int64(chunks), capture: c, work: work}
-	if m.sharesWork && chunks >= max(minSharedChunks, len(m.vcpus)) {
+	assistants := min(m.spareCPUs, chunks/minSharedChunks)
+	if assistants > 0 || m.sharesWork && chunks >= max(minSharedChunks, len(m.vcpus)) {
 		g.Lock()
 		g.job = job
 		g.broadcast()
 		g.Unlock()
+	}
+	for range assistants {
+		go m.assist()
 	}
 	job.run(m.ram.Bytes())
 	g.Lock()
@@ -152,5 +159,14 @@ func (m *Machine) help() {
 	g.Lock()
 	if job.helpers--; job.helpers == 0 && g.job == nil {
 		g.broadcast()
+	}
+}
+
+// helpIfPending is help for a goroutine. The pause does not wait for one that starts late.
+func (m *Machine) helpIfPending() {
+	m.gate.Lock()
+	defer m.gate.Unlock()
+	if m.gate.job.pending() {
+		m.help()
 	}
 }

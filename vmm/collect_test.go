@@ -25,11 +25,15 @@ func (same unchanged) Diff(_ int, ram []byte, pages []uint32) (copies uint64) {
 }
 
 // All vCPUs' threads work on a capture at once, and any of them may meet a damaged page.
-func TestVCPUsShareACapture(t *testing.T) {
+func TestVCPUsShareACapture(t *testing.T) { testSharedCapture(t, 0) }
+
+func TestSpareCPUsShareACapture(t *testing.T) { testSharedCapture(t, 3) }
+
+func testSharedCapture(t *testing.T, spare int) {
 	const cpus, first, pages = 4, guestHeap / memory.PageSize, 16 * chunkPages
 	c, captured := NewCapture(1), make(chan error)
-	m := newMachine(t, Config{CPUs: cpus, OnMemoryFault: func(MemoryFault) {}, OnPause: func(p *Pause) bool { captured <- p.Capture(c); return true }})
-	m.sharesWork = true
+	m := newMachine(t, Config{CPUs: cpus - spare, OnMemoryFault: func(MemoryFault) {}, OnPause: func(p *Pause) bool { captured <- p.Capture(c); return true }})
+	m.sharesWork, m.spareCPUs = spare == 0, spare
 	load(t, m, countCode, nil)
 	if err := m.ForgetDirty(); err != nil {
 		t.Fatal(err)

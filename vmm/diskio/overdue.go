@@ -76,3 +76,6 @@ func (q *Queue) tellOverdue(waits bool) {
 		q.overdue.tell(waits)
 	}
 }
+
+// InFlight is the number of requests that the guest waits for. The device lock is held.
+func (q *Queue) InFlight() int { return len(q.open) }
