@@ -34,6 +34,7 @@ type agreement struct {
 	stream  *stream // whose replica was asked to run from the epoch before; nil: none was
 	common  pact.Epoch
 	over    bool // nothing more is compared
+	crossed bool // each side has sent something that the other has not, and guestIdle has not examined that
 	words   *flows.Agreement
 	matched int           // held frames that the run has said, in a trial
 	begun   time.Duration // when the replica has acknowledged the common state; 0: it has not yet
@@ -124,7 +125,7 @@ func (a *agreement) sealed(number pact.Epoch, s *stream, final bool) (run bool) 
 		a.words = flows.NewAgreement(aheadBytes)
 	}
 	a.words.Reset()
-	a.stream, a.common, a.over, a.matched, a.begun = s, number, false, 0, 0
+	a.stream, a.common, a.over, a.crossed, a.matched, a.begun = s, number, false, false, 0, 0
 	return true
 }
 
@@ -220,6 +221,8 @@ func (a *agreement) match(now time.Duration) {
 	for range answers {
 		a.governor.Agreed(now)
 	}
+	a.crossed = n < len(held) && a.words.Ahead()
+	defer a.e.watchIdle()
 	switch {
 	case differs != nil:
 		a.governor.Differed(differs.String(), now)
@@ -229,6 +232,22 @@ func (a *agreement) match(now time.Duration) {
 	case n < len(held) && !a.armed:
 		a.armed = true
 		callAfter(&a.late, a.due()-now, a.lateOver)
+	}
+}
+
+func (a *agreement) awaitsIdle() bool { return a.crossed && a.compares() }
+
+// guestIdle ends the comparison if the run has answered a client that the guest has not. The two have then granted a lock to different
+// clients, for example, and waiting for the run would stall all replies.
+func (a *agreement) guestIdle() {
+	if !a.awaitsIdle() {
+		return
+	}
+	a.crossed = false
+	if differs := a.words.Surplus(a.e.out.Unsealed()[a.matched:]); differs != nil {
+		a.governor.Differed(differs.String(), a.e.cfg.Now())
+		a.end()
+		a.follow()
 	}
 }
 

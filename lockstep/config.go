@@ -35,6 +35,9 @@ type Machine interface {
 	Rewatch() error
 	Watch(upTo int) error
 	DirtyCount() (int, error)
+	// NotifyIdle calls fn once, with the device lock held, when the guest has nothing to do; nil cancels. It is called with the Engine's
+	// mutex held.
+	NotifyIdle(fn func())
 	Emit(nic int, frame []byte) error
 	OnReceive(fn func(nic int, frame []byte))
 	CopyDisk(disk int, offset, n int64)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +41,7 @@ type fakeMachine struct {
 		DiskZeroed(int, int64, int64, bool)
 	}
 
+	onIdle atomic.Pointer[func()]
 	asked  chan struct{}
 	closed chan struct{}
 

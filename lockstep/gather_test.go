@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
-	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // On a host with one processor, over a long link, and after a large epoch, an epoch ends when all clients have been answered that ask all the
@@ -43,13 +41,8 @@ func TestEpochsGatherReplies(t *testing.T) {
 					b.e.epochs.Acknowledged(time.Millisecond, test.link)
 				}
 				b.e.mu.Unlock()
-				reply := func(client int) []byte {
-					f := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
-					f[platform.FrameHeaderBytes+14+20+3] = byte(client) // its port
-					return f
-				}
 				b.e.mu.Lock()
-				b.e.senders = epochs.NewSenders(seedWithoutCollisions(clients, reply))
+				b.e.senders = epochs.NewSenders(seedWithoutCollisions(clients, replyTo))
 				b.e.mu.Unlock()
 				before := b.status().Epochs
 				for page := range test.pages {
@@ -57,7 +50,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 				}
 				b.m.guest(func() {
 					for client := range clients {
-						b.m.out.Transmit(0, reply(client))
+						b.m.out.Transmit(0, replyTo(client))
 					}
 				})
 				b.until("the first replies left", func() bool { return len(b.m.left()) == clients })
@@ -67,7 +60,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 				}
 				for client := range again {
 					time.Sleep(test.think)
-					b.m.guest(func() { b.m.out.Transmit(0, reply(client)) })
+					b.m.guest(func() { b.m.out.Transmit(0, replyTo(client)) })
 				}
 				b.until("all replies left", func() bool { return len(b.m.left()) == clients+again })
 				if n := b.status().Epochs - before; (test.oneProcessor || test.link > 0 || test.pages > 0) && n != test.epochs || n < test.epochs {

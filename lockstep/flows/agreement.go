@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -19,6 +20,9 @@ type Agreement struct {
 	tcp   map[key]*words
 	other map[string]int // by likeness
 }
+
+// connectionBytes is what a connection counts besides its data.
+const connectionBytes = 2 * pieceBytes
 
 // words are what the copy has said on a connection.
 type words struct {
@@ -58,7 +62,7 @@ func (a *Agreement) Hear(card uint8, frame []byte) {
 	if w == nil {
 		w = &words{}
 		a.tcp[s.key] = w
-		a.held += 2 * pieceBytes
+		a.held += connectionBytes
 	}
 	w.acknowledges(&s)
 	add := func(p piece) {
@@ -99,6 +103,25 @@ func (a *Agreement) Match(card uint8, frame []byte) (said bool, differs *Verdict
 		return false, &Verdict{Kind: TooMuch}
 	}
 	return said, nil
+}
+
+// Ahead reports that the copy has said something that has not been matched.
+func (a *Agreement) Ahead() bool { return a.held > len(a.tcp)*connectionBytes }
+
+// Surplus returns a verdict if the copy has answered on a TCP connection on which none of the guest's unmatched frames does.
+func (a *Agreement) Surplus(unmatched []checkpoint.Frame) *Verdict {
+	answered := map[key]bool{}
+	for _, f := range unmatched {
+		if s, is := stream(f.NIC, f.Data); is && Answers(f.Data) {
+			answered[s.key] = true
+		}
+	}
+	for k, w := range a.tcp {
+		if len(w.said) > 0 && !answered[k] {
+			return &Verdict{Kind: OnlyCopy, Port: k.port()}
+		}
+	}
+	return nil
 }
 
 func (a *Agreement) matchOther(card uint8, frame []byte) bool {
