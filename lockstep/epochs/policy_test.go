@@ -261,3 +261,17 @@ func TestManyClientsShareAnEpoch(t *testing.T) {
 		}
 	}
 }
+
+func TestLockstepEpochsGetOlderButNoLarger(t *testing.T) {
+	for _, c := range []struct {
+		age   time.Duration
+		dirty int
+		ends  bool
+	}{{time.Second, 999, false}, {comparedAges * time.Second, 999, true}, {time.Millisecond, 1000, true}} {
+		p := New(Limits{InFlight: 3, DirtyBudget: 1000, MaxEpoch: time.Second}, 0)
+		f := Facts{Replica: Follows, Gated: true, Compared: true}
+		if p.Measured(f, c.dirty, c.age); p.NeedsPause(f) != c.ends {
+			t.Errorf("want %+v", c)
+		}
+	}
+}
