@@ -6,7 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/internal/base/socket"
 )
 
 // A lane is lost after laneChecks in a row without a byte of a frame that is due. That leaves time for two TCP retransmissions, and
@@ -72,6 +75,8 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 			return f, nil
 		case <-x.gone:
 			return f, errEnded
+		case <-x.abandon:
+			return f, errLaneStalled
 		case <-time.After(laneCheckEvery):
 			if idle++; l.active.Swap(false) {
 				idle = 0
@@ -79,4 +84,22 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 		}
 	}
 	return f, errLaneStalled
+}
+
+// abandonLane ends a wait for a lane if unread data may have closed the main connection's window, which blocks heartbeats.
+func (x *session) abandonLane() bool {
+	var info uint64
+	err := socket.Do(x.conn, func(fd int) (err error) {
+		info, err = unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_MEMINFO)
+		return err
+	})
+	if used, size := uint32(info), uint32(info>>32); err != nil || used < size/4 { // Linux closes it only beyond about half
+		return false
+	}
+	select {
+	case x.abandon <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }

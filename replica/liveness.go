@@ -59,6 +59,9 @@ func (s *Side) excuseOwnDelay(now time.Duration) {
 	}
 	if age, known := socket.SinceReceived(x.conn); known && x.lanes[0].Load() != nil {
 		s.silence.Heard(now - age) // heartbeats stay unread during a wait for a lane
+		if !resumed && unheard > s.cfg.Silence && s.silence.Left(now) == 0 {
+			resumed = x.abandonLane()
+		}
 	}
 	if resumed || x.waits.Load() == 0 || socket.ReceivedWithin(x.conn, s.cfg.Silence/4) {
 		s.silence.Heard(now)

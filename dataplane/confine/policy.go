@@ -89,7 +89,7 @@ var (
 		unix.IPPROTO_IPV6: {unix.IPV6_V6ONLY},
 	}
 	readOptions = map[uint32][]uint32{
-		unix.SOL_SOCKET:  {unix.SO_ERROR, unix.SO_TYPE, unix.SO_SNDBUF, unix.SO_RCVBUF},
+		unix.SOL_SOCKET:  {unix.SO_ERROR, unix.SO_TYPE, unix.SO_SNDBUF, unix.SO_RCVBUF, unix.SO_MEMINFO},
 		unix.IPPROTO_TCP: {unix.TCP_INFO},
 	}
 )

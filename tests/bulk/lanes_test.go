@@ -3,6 +3,7 @@ package bulk
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -40,6 +41,33 @@ func TestLostLane(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// While the replica waits for a lane, forwarded requests close the main connection's window, so no heartbeat arrives.
+func TestLostLaneBlocksHeartbeats(t *testing.T) {
+	p := newPair(t, options{ram: 96 * MiB, disk: MiB, silence: 700 * time.Millisecond, readBuffer: 64 * KiB})
+	g := newGuest(p.a.m)
+	p.protect()
+	p.await("the lanes", func() bool { g.run(p, load{(*guest).dirty}, 8*MiB); return p.wire.lanesBusy() })
+	term, lane := p.term(), p.wire.conn(1)
+	lane.mute.Store(true)
+	before := lane.bytes.Load()
+	p.await("a new stream", func() bool {
+		if p.b.m.started.Load() {
+			t.Fatal("the replica took over")
+		}
+		g.do(func() {
+			if g.received(0, g.data(24*KiB)); lane.bytes.Load() == before {
+				g.fill(0, MiB)
+				g.fill(MiB, MiB)
+			}
+		})
+		return p.wire.conn(lanes+1) != nil
+	})
+	p.settle()
+	if p.verify(); p.term() != term {
+		t.Errorf("term %d after %d", p.term(), term)
 	}
 }
 
