@@ -186,6 +186,13 @@ func TestReadersSeeAcknowledgedWrites(t *testing.T) {
 // A drill that compares replies gets each of them, and lockstep resumes afterwards.
 func TestComparisonGetsEveryReply(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
+		acked := func() uint64 {
+			var s link.Status
+			w.process(w.assignment().Primary).roles.Engine().Status(&s)
+			return uint64(s.EpochAcked)
+		}
+		complete := acked() + 8 // for so many epochs after its memory copy, a replica may lack frames
+		w.until("the replica has all frames", func() bool { return acked() >= complete })
 		w.untilRunIsAhead(replica)
 		open, end := replica.orderFork(true)
 		f, err := open()
