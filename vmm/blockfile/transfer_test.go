@@ -17,7 +17,7 @@ func TestTransfersMatchPackageOS(t *testing.T) {
 			}
 			for range 2 { // open, then closed
 				p := make([]byte, 8)
-				all += fmt.Sprintln(write(f, []byte("data"), 2)) + fmt.Sprintln(read(f, p[:2], 3)) + fmt.Sprintln(read(f, p, 1)) + fmt.Sprintln(p)
+				all += fmt.Sprintln(write(f, []byte("data"), 2)) + fmt.Sprintln(read(f, p[:2], 3)) + fmt.Sprintln(read(f, p, 1)) + fmt.Sprintf("%q", p)
 				f.Close()
 			}
 		}

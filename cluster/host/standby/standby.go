@@ -152,7 +152,8 @@ func (b *Buffer) capture(nics []nic) (err error) {
 		if len(macs[id.bridge]) == 0 || !replayable(l) {
 			continue
 		}
-		p, failed := old[id], error(nil)
+		var failed error
+		p := old[id]
 		if p != nil {
 			p.expire(fencing.Boot())
 			failed = p.setFilter(macs[id.bridge])
