@@ -133,7 +133,7 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 		Guest: a.Guest, Self: party, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
 		Timeouts: link.ProcessTimeouts{Silence: silence, Heartbeat: link.DefaultHeartbeat, MaxEpoch: link.DefaultMaxEpoch, AskAgain: link.DefaultAskAgain},
 		Engine: lockstep.Config{Dial: p.dial, Ready: p.ready, CachePages: 32, FillPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideEvery: w.decideEvery(),
-			Lanes: int(w.seed % 3), LaneBytes: 32 << 10},
+			Lanes: int(w.seed / 2 % 3), LaneBytes: 32 << 10},
 		Propose: func(c pact.Command) { go w.propose(p, c) },
 		Changed: func(string) {}, Turned: func() {}, End: p.end, Clock: p.now, Log: log,
 		GuestIO: &p.guestIO, CPUTime: func() time.Duration { return 0 },
