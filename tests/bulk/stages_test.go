@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/pollux-ha/pollux/checkpoint"
 )
 
 var profiles = flag.String("bulk.profiles", "", "directory for the CPU profile of each load")
@@ -40,7 +42,7 @@ var stages = []struct {
 	{"encrypt", "checkpoint.(*LaneWriter).Run", lanes},
 	{"decrypt", "checkpoint.(*LaneReader).Run", lanes},
 	{"receive", "replica.(*Side).Serve", 1},
-	{"receive", "applyParallel", lanes},
+	{"receive", "applyParallel", checkpoint.ApplyThreads},
 	{"send", "checkpoint.inParallel", lanes},
 	{"receive", "bulk.plainReceive", 1},
 	{"store", "store.(*worker).run", 1},
