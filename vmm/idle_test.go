@@ -14,8 +14,8 @@ func TestNotifyIdle(t *testing.T) {
 	}
 	load(t, m, newAsm().
 		label("spin").eax(halt).raw(0x83, 0x38, 0).je("spin"). // cmp dword [rax], 0
-		raw(0xf4, 0xeb, 0xfd).                                 // 1: hlt; jmp 1b
-		bytes(), nil)
+		raw(0xcd, 0x40).                                       // int 0x40
+		bytes(), []byte{0xf4, 0xeb, 0xfd})                     // 1: hlt; jmp 1b
 	start(t, m)
 	var calls atomic.Int32
 	m.NotifyIdle(func() { t.Error("a cancelled function is called") })
