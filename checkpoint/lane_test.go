@@ -95,6 +95,38 @@ func TestImageFollowsOnLanes(t *testing.T) {
 	}
 }
 
+// The epoch has more frames than the lanes can queue, so the sender depends on the replica seeing the placeholders.
+func TestFullLanesDoNotWaitForUnsentPlaceholders(t *testing.T) {
+	const pages = MaxLanes * (2*laneQueue + 4) * aFewPages
+	for lanes := 1; lanes <= MaxLanes; lanes++ {
+		staged, _ := newLaneStream(t, newImage(pages), lanes).transfer(t, newGuest(1, pages).rewrite())
+		staged.Release()
+	}
+}
+
+type prefaultedImage struct {
+	Base
+	runs [][2]int
+}
+
+func (p *prefaultedImage) Prefault(first, n int) { p.runs = append(p.runs, [2]int{first, n}) }
+
+func TestPrefaultSkipsGapsAndZeroPages(t *testing.T) {
+	s, image := Staged{Flags: FlagMemoryCopy}, &prefaultedImage{Base: newImage(16)}
+	for page, kind := range "xx0xxx xx00x" {
+		switch kind {
+		case 'x':
+			s.add(uint32(page))
+		case '0':
+			s.addZero(uint32(page))
+		}
+	}
+	s.Apply(image)
+	if want := [][2]int{{0, 2}, {3, 3}, {7, 2}}; !slices.Equal(image.runs, want) {
+		t.Errorf("prefaulted %v, want %v", image.runs, want)
+	}
+}
+
 // The sender does not hang, and the replica gets only what needs none of the missing frames.
 func TestLostLaneLeavesMainConnection(t *testing.T) {
 	g := newGuest(1, 2000)

@@ -72,6 +72,10 @@ func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
 	start := time.Now()
 	e.striping.queue(f)
 	e.laneBytes, e.laneWait = e.laneBytes+uint64(len(f.payload)), e.laneWait+time.Since(start)
+	// One flush per round is enough: a full lane only ever waits for placeholders of earlier rounds. The end of the epoch flushes the rest.
+	if f.kind.ofEpoch() && e.striping.next != 0 {
+		return w.part(kindOnLane, []byte{byte(e.striping.next)}, nil)
+	}
 	return w.send(kindOnLane, []byte{byte(e.striping.next)}, nil)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
 )
 
 const (
@@ -112,7 +113,8 @@ func (f *Fill) copyPages() (did bool, err error) {
 		data := f.content(page)
 		if data != nil {
 			at := len(slab)
-			slab = append(slab, data...)
+			slab = slab[:at+len(data)]
+			bulkcopy.Page(slab[at:], data)
 			data = slab[at:len(slab):len(slab)]
 		}
 		copies[i] = background(page, data)

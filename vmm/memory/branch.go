@@ -44,6 +44,11 @@ func (i Image) Replace(index int, data []byte) error { return i.r.Replace(index,
 // DiscardPages is RAM.DiscardPages.
 func (i Image) DiscardPages(first, n int) error { return i.r.DiscardPages(first, n) }
 
+// Prefault maps pages that are about to be written. If that fails, as for a damaged page or before Linux 5.14, the writes fault as usual.
+func (i Image) Prefault(first, n int) {
+	_ = unix.Madvise((*i.r.image.Load())[first*PageSize:(first+n)*PageSize], unix.MADV_POPULATE_WRITE)
+}
+
 // Populated is RAM.Populated.
 func (i Image) Populated(from, most int) (start, end int, err error) {
 	return i.r.Populated(from, most)

@@ -11,9 +11,14 @@ const (
 )
 
 // Copy is the built-in copy for slices that don't overlap.
-func Copy(dst, src []byte) int {
+func Copy(dst, src []byte) int { return copyFrom(minBytes, dst, src) }
+
+// Page is Copy for one page of a sequence. It prefetches the start of the next one.
+func Page(dst, src []byte) int { return copyFrom(stepBytes, dst, src) }
+
+func copyFrom(threshold int, dst, src []byte) int {
 	n, at := min(len(dst), len(src)), 0
-	for n-at >= minBytes && cpu.X86.HasAVX2 {
+	for n-at >= threshold && cpu.X86.HasAVX2 {
 		piece := min(n-at, callBytes) &^ (stepBytes - 1)
 		copyAVX2(&dst[at], &src[at], piece)
 		at += piece

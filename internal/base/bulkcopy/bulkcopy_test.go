@@ -15,9 +15,10 @@ func TestCopyMatchesBuiltin(t *testing.T) {
 	random, src := rand.New(source), make([]byte, 3*callBytes)
 	_, _ = source.Read(src)
 	got, want := make([]byte, len(src)), make([]byte, len(src))
-	for range 300 {
+	for i := range 300 {
+		fn := []func(dst, src []byte) int{Copy, Page}[i%2]
 		to, from := random.IntN(callBytes), src[random.IntN(len(src)):]
-		if Copy(got[to:], from) != copy(want[to:], from) || !bytes.Equal(got, want) {
+		if fn(got[to:], from) != copy(want[to:], from) || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes to offset %d differ", len(from), to)
 		}
 	}
