@@ -1,8 +1,6 @@
 package vmm
 
 import (
-	"go.uber.org/zap"
-
 	"github.com/pollux-ha/pollux/vmm/firmware"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -72,8 +70,5 @@ func (m *Machine) addFirmware(host *pci.Host) error {
 	if m.cfg.Screen {
 		d.framebuffer.Attach(config)
 	}
-	if m.log.Core().Enabled(zap.DebugLevel) {
-		return firmware.MapDebugPort(m, m.log.Named("firmware"))
-	}
-	return nil
+	return m.debugPort.Map(m, m.log.Named("firmware"))
 }

@@ -241,6 +241,8 @@ func (m *Machine) attend(v *vcpu) bool {
 			return true
 		case g.closing:
 			return false
+		case v.wantSample.Load() && g.started && g.saving == 0 && !g.busy: // nobody reads or loads the vCPU's state
+			v.takeSample()
 		case g.job.pending():
 			m.help()
 		case saves && v.ownRound <= g.round:

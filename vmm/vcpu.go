@@ -24,6 +24,11 @@ type vcpu struct {
 	times   threadTimes
 	inGuest atomic.Bool // in KVM_RUN or about to be
 
+	exits      exitCounts
+	stats      *kvm.Counter // KVM's count of all exits; nil: unsupported
+	wantSample atomic.Bool
+	sample     atomic.Pointer[registerSample] // the newest
+
 	halfDone bool // KVM_RUN has to be entered once more to complete the last access
 	synced   bool // the shared registers are those of the vCPU
 	asleep   sleep
@@ -92,6 +97,8 @@ func (v *vcpu) thread(ready chan<- error) {
 		case v.fault.Load() != nil:
 			v.awaitHeal()
 			continue
+		case v.wantSample.Load():
+			v.takeSample()
 		}
 		v.inGuest.Store(true)
 		if m.attention.Load() {
@@ -100,6 +107,9 @@ func (v *vcpu) thread(ready chan<- error) {
 		}
 		err := v.kvm.Run()
 		v.inGuest.Store(false)
+		if err != nil {
+			v.kvm.SetImmediateExit(false) // whoever kicks has set its flag first, and the loop checks those next
+		}
 		v.exited(err)
 	}
 }
@@ -178,6 +188,9 @@ func (v *vcpu) dispatch() {
 	switch exit := v.kvm.Exit(); exit {
 	case kvm.ExitIO:
 		io := v.kvm.IO()
+		access := portAccess.at(uint64(io.Port), io.Size, io.Write)
+		v.exits.port.Add(1)
+		v.exits.last.Store(uint64(access))
 		m.Lock()
 		for d := io.Data; len(d) > 0; d = d[io.Size:] {
 			var known bool
@@ -187,7 +200,7 @@ func (v *vcpu) dispatch() {
 				known = m.ports.Read(uint64(io.Port), d[:io.Size])
 			}
 			if !known {
-				m.strangers.note("port", uint64(io.Port), io.Write, io.Size)
+				m.unmapped.note(access, m.log)
 			}
 		}
 		m.Unlock()
@@ -199,6 +212,9 @@ func (v *vcpu) dispatch() {
 			v.faultAt(a.Addr, true)
 			return
 		}
+		access := mmioAccess.at(a.Addr, len(a.Data), a.Write)
+		v.exits.mmio.Add(1)
+		v.exits.last.Store(uint64(access))
 		m.Lock()
 		var known bool
 		if a.Write {
@@ -207,7 +223,7 @@ func (v *vcpu) dispatch() {
 			known = m.mmio.Read(a.Addr, a.Data)
 		}
 		if !known {
-			m.strangers.note("memory", a.Addr, a.Write, len(a.Data))
+			m.unmapped.note(access, m.log)
 		}
 		m.Unlock()
 		v.halfDone = true

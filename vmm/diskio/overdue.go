@@ -1,6 +1,9 @@
 package diskio
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // A guest must not run on while one of its requests waits for long. Some drivers give a request up after a time and take its
 // memory back without a word to the disk, as Windows' did until January 2026, after 30 s
@@ -79,3 +82,12 @@ func (q *Queue) tellOverdue(waits bool) {
 
 // InFlight is the number of requests that the guest waits for. The device lock is held.
 func (q *Queue) InFlight() int { return len(q.open) }
+
+// Backlog describes the requests in flight for diagnostics. The device lock is held.
+func (q *Queue) Backlog() string {
+	var oldest time.Duration
+	if len(q.open) > 0 {
+		oldest = time.Since(q.open[0].since)
+	}
+	return fmt.Sprintf("in_flight=%d oldest_ms=%d read=%d written=%d", len(q.open), oldest.Milliseconds(), q.read.Load(), q.written.Load())
+}

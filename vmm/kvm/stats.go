@@ -48,28 +48,60 @@ func openCounter(of int, owner, name string) (*Counter, error) {
 
 // findCounter reads where the file has a figure.
 func findCounter(read func(b []byte, at int64) (int, error), name string) (offset int64, err error) {
+	all, err := listStats(read)
+	if err != nil {
+		return 0, err
+	}
+	for _, s := range all {
+		if s.name == name {
+			return s.offset, nil
+		}
+	}
+	return 0, fmt.Errorf("none is called %s: %w", name, errors.ErrUnsupported)
+}
+
+type statDesc struct {
+	name      string
+	offset    int64
+	histogram bool
+}
+
+func listStats(read func(b []byte, at int64) (int, error)) (stats []statDesc, err error) {
 	header := make([]byte, statsHeaderSize)
 	if n, err := read(header, 0); err != nil || n < len(header) {
-		return 0, fmt.Errorf("read their header, %d bytes: %w", n, errors.Join(err, errors.ErrUnsupported))
+		return nil, fmt.Errorf("read their header, %d bytes: %w", n, errors.Join(err, errors.ErrUnsupported))
 	}
 	le := binary.LittleEndian
 	nameSize, count := int64(le.Uint32(header[4:])), int64(le.Uint32(header[8:]))
 	descriptions, data := int64(le.Uint32(header[16:])), int64(le.Uint32(header[20:]))
 	each := statsDescSize + nameSize
 	if each*count > statsMost {
-		return 0, fmt.Errorf("%d of them: %w", count, errors.ErrUnsupported)
+		return nil, fmt.Errorf("%d of them: %w", count, errors.ErrUnsupported)
 	}
 	all := make([]byte, each*count)
 	if n, err := read(all, descriptions); err != nil || n < len(all) {
-		return 0, fmt.Errorf("read their descriptions, %d of %d bytes: %w", n, len(all), errors.Join(err, errors.ErrUnsupported))
+		return nil, fmt.Errorf("read their descriptions, %d of %d bytes: %w", n, len(all), errors.Join(err, errors.ErrUnsupported))
 	}
 	for ; len(all) > 0; all = all[each:] {
-		called, _, _ := bytes.Cut(all[statsDescSize:each], []byte{0})
-		if string(called) == name {
-			return data + int64(le.Uint32(all[8:])), nil
+		name, _, _ := bytes.Cut(all[statsDescSize:each], []byte{0})
+		stats = append(stats, statDesc{string(name), data + int64(le.Uint32(all[8:])), le.Uint16(all[6:]) > 1})
+	}
+	return stats, nil
+}
+
+// Siblings returns all nonzero statistics of the counter's vCPU or machine as name=value, without histograms. Any goroutine may call it.
+func (c *Counter) Siblings() (values []string, err error) {
+	all, err := listStats(func(b []byte, at int64) (int, error) { return unix.Pread(c.fd, b, at) })
+	for _, s := range all {
+		n, err := (&Counter{fd: c.fd, offset: s.offset}).Value()
+		if err != nil {
+			return values, err
+		}
+		if n != 0 && !s.histogram {
+			values = append(values, fmt.Sprintf("%s=%d", s.name, n))
 		}
 	}
-	return 0, fmt.Errorf("none is called %s: %w", name, errors.ErrUnsupported)
+	return values, err
 }
 
 // Value is the figure as it is now. The vCPU may run.

@@ -182,3 +182,11 @@ type Stateful interface {
 // Activator is a part that has something to start once a restored machine is about to run: a disk
 // issues its requests in flight again. Called with the device lock held.
 type Activator interface{ Activate() error }
+
+// Diagnoser is a device that describes itself in support bundles.
+type Diagnoser interface {
+	StateID() string
+	// Diagnose returns control registers and queue positions, never buffers or other guest data. The device lock is held, so it must
+	// not wait, change anything or read guest memory.
+	Diagnose() []string
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
 	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
 // say is for people.
@@ -76,6 +77,11 @@ func withPrograms(ctx context.Context, needed ...string) (map[string]string, err
 		return nil, err
 	}
 	files := map[string]string{"/bin/pollux": pollux}
+	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {
+		if dir == filepath.Join(parts.Root(), "vmm") && exists(p) {
+			files[p] = p
+		}
+	}
 	for _, name := range programs {
 		if err := addProgram(ctx, files, name); err != nil && slices.Contains(needed, name) {
 			return nil, fmt.Errorf("%w; as root: sh tests/setup.sh test", err)

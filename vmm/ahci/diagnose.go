@@ -1,0 +1,14 @@
+package ahci
+
+import "fmt"
+
+// Diagnose implements platform.Diagnoser.
+func (c *Controller) Diagnose() []string {
+	lines := []string{fmt.Sprintf("active=%t interrupts=%t", c.active, c.interrupts)}
+	for i := range c.ports {
+		p := &c.ports[i]
+		lines = append(lines, fmt.Sprintf("port %d cmd=%#x is=%#x ie=%#x ci=%#x status=%#x error=%#x halted=%t reading=%t opcode=%#x sense=%x",
+			i, p.command, p.events, p.wanted, p.issued, p.status, p.fault, p.halted, p.reading, p.current.packet[0], p.drive.sense))
+	}
+	return lines
+}
