@@ -52,6 +52,11 @@ func NewClient(socket string) *Client {
 	}}}
 }
 
+// NewTransportClient makes a client whose transport connects and authenticates by itself.
+func NewTransportClient(transport http.RoundTripper) *Client {
+	return &Client{where: "the API", base: "http://pollux", http: &http.Client{Transport: transport}}
+}
+
 // NewUserClient makes a client of a member's API (api_address) for the user whose token it is, or the token of his session. at is in the
 // form of NAME@ADDRESS:PORT; the token is shown only to the member of that name, of the token's own cluster.
 func NewUserClient(at, token string) (*Client, error) {

@@ -15,3 +15,14 @@ type Support = hostinfo.Support
 func (c *Client) Support(ctx context.Context, member string) (*Support, error) {
 	return call[Support](ctx, c, http.MethodGet, "/members/"+url.PathEscape(member)+"/support", nil)
 }
+
+// GuestDataRequest is the body of POST /api/v1/guests/{name}/support.
+type GuestDataRequest struct {
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// SupportGuestData collects a guest's screen, serial output and registers from its hosts. It is for administrators, and is logged.
+func (c *Client) SupportGuestData(ctx context.Context, guest string, r GuestDataRequest) (*Support, error) {
+	return call[Support](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(guest)+"/support", r)
+}

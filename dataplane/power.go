@@ -99,6 +99,7 @@ func (p *process) crashLoaded() {
 	go func() {
 		if p.roles.Engine() != nil { // in lockstep the second copy crashes too
 			p.events.Note(audit.GuestCrash, map[string]any{"reason": "blue screen or kdump"})
+			p.recordCrash("blue screen or kdump")
 		}
 	}()
 }
@@ -130,13 +131,17 @@ func (p *process) power(ev platform.PowerEvent) {
 	switch why := died(ev); p.onPanic() {
 	case pact.PanicStop:
 		p.life.begin(0)
+		p.recordCrash(why)
 		p.stopGuest(why)
 	case pact.PanicKeep:
 		p.life.begin(ev)
 		p.events.Note(audit.GuestKept, map[string]any{"event": ev.String(), "reason": why})
 		p.change("")
+		p.recordCrash(why)
 	default:
-		p.reset(p.life.begin(0), why, true)
+		turn := p.life.begin(0)
+		p.recordCrash(why)
+		p.reset(turn, why, true)
 	}
 }
 
@@ -200,6 +205,7 @@ func (p *process) reset(turn uint64, why string, paced bool) {
 
 // hostFault takes what this host can't do for the guest any more: a fault of its own.
 func (p *process) hostFault(err error) {
+	go p.recordCrash(err.Error()) // the failover does not wait for it
 	p.events.Note(audit.Fault, map[string]any{"what": "kvm", "reason": err.Error()})
 	if e := p.roles.Engine(); e != nil {
 		e.Fault(err.Error())

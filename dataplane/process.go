@@ -69,6 +69,8 @@ type process struct {
 	changed chan struct{} // capacity 1: there is something to tell the daemon
 	whole   chan struct{} // capacity 1: this is a whole replica now
 
+	diagnostics diagnostics
+
 	clock  *clockKeeper
 	cdrom  cdrom
 	plugs  plugs
@@ -97,6 +99,7 @@ type process struct {
 func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
 	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan link.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
 	p.clock = newClockKeeper(p.proposeClock)
+	p.diagnostics.requests = make(chan link.Message, diagnoseQueue)
 	p.plugs.open(cfg.Spec)
 	var undo []func()
 	defer func() {
@@ -159,6 +162,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 	p.watchers.Go(func() { p.clock.run(watch, cfg.Party, clockSettles) })
 	p.watchers.Go(func() { p.thaw.run(watch) })
 	p.watchers.Go(func() { p.watchTPM(watch) })
+	p.watchers.Go(func() { p.serveDiagnostics(watch) })
 	p.openScreen(watch)
 	p.control.run()
 	if p.streams != nil {

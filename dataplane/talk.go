@@ -40,7 +40,7 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs)
+	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs, link.OrderDiagnose)
 }
 
 // take handles a message of the daemon's.
@@ -65,6 +65,8 @@ func (p *process) take(m link.Message) {
 		p.plugs.take(m)
 	case m.Order != nil && m.Order.Screen != nil:
 		p.screen.take(m)
+	case m.Order != nil && (m.Order.Kind == link.OrderDiagnose || m.Order.Kind == link.OrderDiagnoseGuestData): // the daemon audits the latter
+		p.diagnostics.take(m)
 	case m.Order != nil && m.Order.Kind == link.OrderType:
 		p.typed(m.Order.Input)
 	case m.Order != nil && m.Order.Kind == link.OrderAhead: // the move is in the event log

@@ -51,6 +51,7 @@ func (d *Daemon) calls() []call {
 		{backupjobs.MountCall, everyMember, d.guests.Backups.AnswerMount},
 		{"survey", everyMember, d.preflight.Answer},
 		{support.Call, everyMember, d.answerSupport},
+		{support.GuestDataCall, everyMember, d.answerGuestData},
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not

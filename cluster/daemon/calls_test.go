@@ -30,8 +30,11 @@ var asked = map[string]string{
 	"events":   "host witness", // a page of its event log
 	"survey":   "host witness",
 	"support":  "host witness", // its logs and configuration, without secrets
-	"clock":    "host witness",
-	"gauge":    "host", // to measure a replication link
+
+	"support-guest-data": "host witness", // for administrators, and logged
+
+	"clock": "host witness",
+	"gauge": "host", // to measure a replication link
 
 	"key-status":  "host witness",
 	"key-secrets": "host", // a witness holds no encryption keys

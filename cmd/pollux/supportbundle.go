@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,34 +15,34 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/server/api"
-	"github.com/pollux-ha/pollux/internal/tools/bundle"
+	"github.com/pollux-ha/pollux/internal/server/bundle"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/cpu/profile"
 )
 
 func (p *program) supportBundleCommand() *cobra.Command {
 	var configPath string
-	var members []string
+	var members, guestData []string
 	cmd := &cobra.Command{
 		Use:   "support-bundle [FILE]",
 		Short: "Write a diagnostics archive of all members for a bug report",
 		Long: `Writes a tar.gz archive with the cluster's status and each member's version, configuration, logs and hardware. The
 default FILE is pollux-support-TIME.tar.gz. An existing file is not overwritten, and nothing is uploaded.
 
-The archive has no keys, passwords, tokens or guest data, which includes serial consoles, kernel command lines and
-notes. It does have names, addresses, paths and serial numbers.
+The archive has no keys, passwords, tokens, kernel command lines or notes, and guest data only with
+--guest-data. It does have names, addresses, paths and serial numbers.
 
 It needs no quorum. If the local daemon is down, it collects this machine's files as found by --config. Whatever is
 missing is printed and listed in the archive's README.txt; the exit code is still 0. With --api it needs an
 administrator's token.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			root := "pollux-support-" + time.Now().UTC().Format("20060102T150405Z")
+			root := bundle.Name()
 			path := root + ".tar.gz"
 			if len(args) > 0 {
 				path = args[0]
 			}
-			o := bundle.Options{Client: p.client(), Version: programVersion(), Members: members, AsViewer: api.AsViewer}
+			o := bundle.Options{Client: p.client(), Version: programVersion(), Members: members, GuestData: guestData, Operator: operator(), AsViewer: api.AsViewer}
 			if p.remote == nil {
 				o.Extra = kvmProfile()
 				o.Local = func(ctx context.Context) (string, hostinfo.Support) { return localSupport(ctx, configPath) }
@@ -51,6 +50,9 @@ administrator's token.`,
 			result, err := writeBundle(cmd.Context(), path, root, o)
 			if errors.Is(err, bundle.ErrNoMember) {
 				return usagef("--member: %w; `pollux status` lists the members", err)
+			}
+			if errors.Is(err, bundle.ErrNoGuest) {
+				return usagef("--guest-data: %w; `pollux status` lists the guests", err)
 			}
 			if err != nil {
 				return err
@@ -64,11 +66,15 @@ administrator's token.`,
 					fmt.Fprintln(w, "missing:", plain.Text(what))
 				}
 				fmt.Fprintf(w, "wrote %s (members: %s)\n", plain.Text(path), strings.Join(result.Members, ", "))
+				if len(result.GuestData) > 0 {
+					fmt.Fprintf(w, "it contains guest data of %s: review guest-data/ before you share it\n", strings.Join(result.GuestData, ", "))
+				}
 			})
 		},
 	}
 	configFlag(cmd, &configPath)
 	cmd.Flags().StringSliceVar(&members, "member", nil, "collect only from these members (default: all)")
+	cmd.Flags().StringSliceVar(&guestData, "guest-data", nil, "add these guests' screens, serial output and general registers (audited)")
 	return p.withOutput(cmd)
 }
 
@@ -91,7 +97,8 @@ func writeBundle(ctx context.Context, path, root string, o bundle.Options) (bund
 // localSupport collects this machine's part without its daemon.
 func localSupport(ctx context.Context, configPath string) (string, hostinfo.Support) {
 	cfg, err := support.LoadConfig(configPath)
-	part := support.Collect(ctx, cfg, programVersion(), nil)
+	part := support.Collect(ctx, cfg, programVersion(), nil, nil)
+	part.Missing = append(part.Missing, "the state of guest processes: only the daemon can query them")
 	if err != nil {
 		part.Missing = append(part.Missing, "configuration: "+err.Error())
 	}

@@ -13,9 +13,12 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +26,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/pollux-ha/pollux/cluster/access/sessions"
+	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
@@ -142,12 +146,64 @@ roles = { it = "operator" }
 	}
 }
 
-// login returns a session of host a.
-func (p *planter) login(name, password string) string {
+// browser is a client of host a's API and console.
+func (p *planter) browser() *http.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(p.read(filepath.Join(p.stage.Node("a").Config.PKIDir(), "ca.crt"))))
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "a"}}}
-	answer, err := client.Post("https://10.77.1.1:7702/api/v1/session", "application/json", strings.NewReader(fmt.Sprintf(`{"name":%q,"password":%q}`, name, password)))
+	jar, err := cookiejar.New(nil)
+	p.must(err)
+	return &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "a"}}}
+}
+
+// download posts the console's form as a user.
+func (p *planter) download(name, password string, form url.Values) (status int, body string) {
+	client := p.browser()
+	post := func(path string, form url.Values) (int, string) {
+		q, err := http.NewRequestWithContext(p.t.Context(), http.MethodPost, "https://10.77.1.1:7702"+path, strings.NewReader(form.Encode()))
+		p.must(err)
+		q.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Sec-Fetch-Site": {"same-origin"}, "Accept": {"text/html"}}
+		answer, err := client.Do(q)
+		p.must(err)
+		defer answer.Body.Close()
+		b, err := io.ReadAll(answer.Body)
+		p.must(err)
+		return answer.StatusCode, string(b)
+	}
+	post("/login", url.Values{"name": {name}, "password": {password}})
+	return post("/support", form)
+}
+
+// note has secrets on both sides of the characters at which a sentence might be split.
+func (p *planter) note(kind string) string {
+	return fmt.Sprintf(`%s) "%s"; %s: %s. %s`, p.secret(kind), p.secret(kind), p.secret(kind), p.secret(kind), p.secret(kind))
+}
+
+// plantNotes uses each operation that takes a note. It moves the guest from b to a, and leaves b in maintenance.
+func (p *planter) plantNotes(s *sleeper) {
+	s.must("", "note", p.note("guest's note"))
+	s.must("", "set", "--note", p.note("guest's second note"))
+	p.run("guest", "snapshot", "create", s.name, "before", "--note", p.note("snapshot's note"))
+	p.run("events", "reviewed", "a:1,b:1,w:1", "--note", p.note("review's note"))
+	p.run("events", "export", p.path(), "--for", p.note("archive's purpose"))
+	p.fails("events", "accept", "b", "--reason", p.note("reason for accepting a log"))
+	for range 2 { // the second event has the first plan
+		p.run("host", "maintenance", "plan", "a", "--from", time.Now().AddDate(0, 0, 30).Format("2006-01-02 15:04"), "--for", "4h", "--note", p.note("maintenance plan's note"))
+	}
+	p.run("host", "maintenance", "on", "b", "--for", "2h", "--note", p.note("maintenance note"))
+	s.refused("", "switchover")
+	s.await("the alarm was acknowledged", func(*console.Guest) bool {
+		all, _ := p.stage.Node("a").Client().Alarms(p.t.Context())
+		i := slices.IndexFunc(all, func(a console.Alarm) bool { return a.Code == alarms.HostMaintained })
+		if i >= 0 {
+			p.run("alarm", "acknowledge", all[i].ID, "--note", p.note("acknowledgement"))
+		}
+		return i >= 0
+	})
+}
+
+// login returns a session of host a.
+func (p *planter) login(name, password string) string {
+	answer, err := p.browser().Post("https://10.77.1.1:7702/api/v1/session", "application/json", strings.NewReader(fmt.Sprintf(`{"name":%q,"password":%q}`, name, password)))
 	p.must(err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
@@ -187,15 +243,20 @@ func (p *planter) plantFiles() {
 }
 
 // bundle writes one on host a, checks it for secrets, and expects these texts in its files.
-func (p *planter) bundle(want map[string]string) {
+func (p *planter) bundle(want map[string]string, options ...string) {
 	p.t.Helper()
 	path := p.path()
-	p.t.Log(p.run("support-bundle", path, "--config", p.stage.Node("a").ConfigFile))
+	p.t.Log(p.run(append([]string{"support-bundle", path, "--config", p.stage.Node("a").ConfigFile}, options...)...))
 	p.fails("support-bundle", path)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		p.t.Fatalf("the archive: %v, %v", info, err)
 	}
-	zip, err := gzip.NewReader(strings.NewReader(p.read(path)))
+	p.check(p.read(path), want, slices.Contains(options, "--guest-data"))
+}
+
+func (p *planter) check(archive string, want map[string]string, guestData bool) {
+	p.t.Helper()
+	zip, err := gzip.NewReader(strings.NewReader(archive))
 	p.must(err)
 	for r := tar.NewReader(zip); ; {
 		h, err := r.Next()
@@ -207,6 +268,9 @@ func (p *planter) bundle(want map[string]string) {
 		p.must(err)
 		_, name, _ := strings.Cut(h.Name, "/")
 		for secret, kind := range p.secrets {
+			if guestData && strings.HasPrefix(name, "guest-data/") {
+				break
+			}
 			for _, form := range []string{secret, base64.RawStdEncoding.EncodeToString([]byte(secret)), hex.EncodeToString([]byte(secret))} {
 				if at := strings.Index(string(b), form); at >= 0 {
 					p.t.Errorf("%s has the %s: %s", name, kind, b[max(0, at-300):at+len(form)])
@@ -273,7 +337,6 @@ func TestSupportBundle(t *testing.T) {
 	s.must("", "create", "--hosts", "b,a", "--kernel", "builtin:ledger", "--memory", "128M", "--cpus", "1", "--disk", "size=16M", "--net", "lan",
 		"--cmdline", "ip=10.77.0.10/24 pw="+p.secret("kernel command line"), "--smbios", "serial="+p.secret("SMBIOS string"), "--start")
 	s.protected()
-	s.must("", "note", p.secret("guest's note"))
 	s.conn = connect(t, stage)
 	s.learn(p.secret("guest's memory and disk"))
 	s.refused("", "drill", append(drillOptions, "--probe", "command:check", "--timeout", "3s")...)
@@ -285,6 +348,25 @@ func TestSupportBundle(t *testing.T) {
 		"cluster/status.json": `"protected"`, "members/a/config.toml": "10.77.1.200", "members/b/guests/ledger-*.log": `"msg"`, "members/w/daemon.log": "daemon is up",
 		"members/a/events.jsonl": `"kind":"drill"`, "members/b/cpu.txt": "model name", "members/b/interfaces.txt": "br0", "members/w/version.txt": "",
 	})
+	p.plantNotes(s)
+	p.bundle(map[string]string{"cluster/tasks.json": "with the note (withheld)", "cluster/alarms.json": "b is in maintenance"})
+
+	p.run("user", "add", "ida", "--role", "administrator", "--password-file", p.file(password))
+	_, archive := p.download("ida", password, nil)
+	p.check(archive, map[string]string{"README.txt": "no guest data", "cluster/tasks.json": "with the note", "members/w/daemon.log": "daemon is up"}, false)
+	withData := url.Values{"guest-data": {s.name}}
+	_, archive = p.download("ida", password, withData)
+	p.check(archive, map[string]string{"README.txt": "CONTAINS GUEST DATA of ledger", "guest-data/ledger/b.serial.txt": strings.TrimSpace(serial), "guest-data/ledger/a.*.machine.txt": "rax="}, true)
+	for _, host := range []string{"a", "b"} {
+		if !regexp.MustCompile(`"user:ida".*"support-guest-data"`).MatchString(p.read(stage.Node(host).Config.EventLog())) {
+			t.Errorf("%s has not logged who took guest data", host)
+		}
+	}
+	p.run("user", "add", "otto", "--role", "operator", "--password-file", p.file(password))
+	if status, page := p.download("otto", password, withData); status != http.StatusForbidden {
+		t.Errorf("an operator gets %d: %.200q", status, page)
+	}
+
 	for _, name := range []string{"b", "w"} {
 		stage.Ignore(name, true)
 		p.must(stage.Node(name).PowerOff())

@@ -31,7 +31,7 @@ var textKeys = set(`
 	leader link mac medium member message method mirrored missing mode model module name network old_log operation operator order order_id outcome
 	party path peer policy primary process protocol raft_id reason receiver refused replica rip role runs_at serial server since site snapshot
 	space stage state step stream_address target task text through to type until verb verdict version waits_for way what when where who why
-	asked_by decided from_primary log without`)
+	asked_by decided from_primary log without diagnostics`)
 
 // quotesOthers reports whether a record is about a program or server that is given secrets or guest data, and whose answers may repeat them.
 func quotesOthers(record map[string]any) bool {
@@ -46,6 +46,7 @@ var secretPatterns = []struct {
 	find *regexp.Regexp
 	with string
 }{
+	{noteInSentence, "$1" + Withheld},
 	{regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*`), Withheld},
 	{regexp.MustCompile(`(?i)\bpollux(?:-[a-z]+)?1\.[A-Za-z0-9_.@:=+/\[\]-]{20,}|AGE-SECRET-KEY-[A-Z0-9-]+|\$argon2[^\s"]+`), Withheld},
 	// Of a URL only the server is kept: webhooks have their secret in the path.
@@ -118,7 +119,7 @@ func record(line []byte) string {
 		return Withheld
 	}
 	line, err = json.Marshal(filter(v, "", nil, func(key string, in map[string]any) bool {
-		return textKeys[key] && !(answerKeys[key] && quotesOthers(in))
+		return textKeys[key] && !isNote(key, in) && !(answerKeys[key] && quotesOthers(in))
 	}))
 	if err != nil {
 		return Withheld

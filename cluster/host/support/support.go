@@ -1,7 +1,7 @@
 // Package support collects a member's part of a support bundle: version, configuration, logs and hardware.
 //
 // It needs neither quorum nor a daemon. Secrets and guest data stay out because only listed files are read, and only listed keys of logs and of the
-// configuration keep their texts. Keys, secrets files, Raft's log, disks, memory and serial consoles are never opened.
+// configuration keep their texts. Keys, secrets files, Raft's log, disks and memory are never opened. Only GuestData reads consoles.
 package support
 
 import (
@@ -23,6 +23,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/fencing/uplink"
@@ -50,7 +51,7 @@ type source struct {
 }
 
 // Collect gathers this machine's part. recentLog is the daemon's log from its memory, or nil.
-func Collect(ctx context.Context, cfg *config.Config, version string, recentLog []byte) hostinfo.Support {
+func Collect(ctx context.Context, cfg *config.Config, version string, recentLog []byte, processes []*process.Process) hostinfo.Support {
 	ctx, cancel := context.WithTimeout(ctx, Time)
 	defer cancel()
 	all := []source{
@@ -64,6 +65,7 @@ func Collect(ctx context.Context, cfg *config.Config, version string, recentLog 
 		{"kernel-parameters.txt", excerpt("/proc/cmdline", kernelParameters)},
 		{"mounts.txt", excerpt("/proc/self/mounts", mounts)},
 		{"interfaces.txt", interfaces},
+		{"firmware.txt", firmwarePackages},
 	}
 	if recentLog != nil {
 		all = append(all, source{"daemon.log", func(context.Context) (string, error) { return Log(recentLog), nil }})
@@ -72,7 +74,7 @@ func Collect(ctx context.Context, cfg *config.Config, version string, recentLog 
 		all = append(all, source{name, func(context.Context) (string, error) { return readSystem(systemFiles[name]), nil }})
 	}
 	logs, older := guestLogs(cfg.ProcessDir())
-	part := gather(ctx, append(all, logs...))
+	part := gather(ctx, slices.Concat(all, processSources(processes), logs))
 	if older > 0 {
 		part.Missing = append(part.Missing, fmt.Sprintf("%d older logs of guest processes", older))
 	}
@@ -90,7 +92,7 @@ func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 	for i, s := range sources {
 		results[i] = make(chan result, 1)
 		go func() {
-			if strings.HasPrefix(s.name, guestLogDir) {
+			if strings.HasPrefix(s.name, guestLogDir) && strings.HasSuffix(s.name, ".log") {
 				select {
 				case turns <- struct{}{}:
 					defer func() { <-turns }()
@@ -112,7 +114,7 @@ func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 				r = <-results[i]
 			}
 		}
-		if len(r.text) > fileBytes {
+		if len(r.text) > fileBytes && s.name != screenFile {
 			const note = "(older lines were cut)\n"
 			_, rest, _ := strings.Cut(r.text[len(r.text)-fileBytes+len(note):], "\n")
 			r.text = note + rest
@@ -125,7 +127,7 @@ func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 		}
 		if r.text != "" {
 			room -= len(r.text)
-			part.Files = append(part.Files, hostinfo.SupportFile{Name: s.name, Text: r.text})
+			part.Files = append(part.Files, hostinfo.SupportFile{Name: s.name, Text: r.text, Base64: s.name == screenFile})
 		}
 	}
 	return part

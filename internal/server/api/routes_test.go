@@ -125,6 +125,7 @@ var allowed = map[string]string{
 	"POST /api/v1/seals/archive":                    "auditor operator administrator",
 	"POST /api/v1/seals/accept":                     "administrator",
 	"GET /api/v1/certificates":                      "viewer auditor operator administrator",
+	"POST /api/v1/guests/{name}/support":            "administrator",
 	"GET /api/v1/members/{name}/support":            "administrator",
 	"POST /api/v1/certificates/copy":                "administrator",
 	"POST /api/v1/certificates/renew":               "administrator",

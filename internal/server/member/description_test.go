@@ -199,6 +199,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		{"POST" + v1 + "/users/{name}/password", "otto", `{"password":"a long way from any list"}`},
 		{"POST" + v1 + "/users/{name}/codes", "otto", `{}`},
 		{"DELETE" + v1 + "/users/{name}", "otto", `{}`},
+		{"POST" + g + "/support", "g", `{}`},
 		{"POST" + v1 + "/seals/archive", "", `{"for":"a visit"}`},
 		// These come last: a plan's first job begins at once, and other orders about the guest are refused while it runs.
 		{"POST" + g + "/backup-plan", "g", `{"directory":"` + dir + `","when":"daily 02:00"}`},

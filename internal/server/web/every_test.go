@@ -107,6 +107,7 @@ var given = map[string]struct {
 	"DELETE /api/v1/receivers/{name}":         {"/receivers/night/remove", url.Values{"name": {"night"}}, "/receivers", `href="/receivers/night"`},
 	"POST /api/v1/receivers/{name}/test":      {"/receivers/night/test", nil, "/receivers", `action="/receivers/night/test"`},
 	"POST /api/v1/seals/accept":               {"/seals/accept", url.Values{"member": {"b"}, "reason": {"restored"}}, "/seals", `action="/seals/accept"`},
+	"POST /api/v1/guests/{name}/support":      {"/support", url.Values{"guest-data": {"ehr-db"}}, "/support", `action="/support"`},
 	"POST /api/v1/seals/archive":              {"/seals/archive", url.Values{"for": {"visit"}}, "/seals", `action="/seals/archive"`},
 	"POST /api/v1/encryption/enable":          {"/encryption/enable", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/enable"`},
 	"POST /api/v1/encryption/rotate":          {"/encryption/rotate", url.Values{"secret": {"x"}}, "/encryption", `action="/encryption/rotate"`},

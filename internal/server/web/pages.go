@@ -48,6 +48,7 @@ func pages() []page {
 		{path: "/account", name: "account", fixed: true, look: lookAccount},
 		{path: "/account/codes", name: "codes", fixed: true, look: lookCodes},
 		{path: "/reports", name: "reports", look: lookReports},
+		{path: "/support", name: "support", fixed: true, look: lookSupport},
 		{path: "/encryption", name: "encryption", look: lookEncryption},
 		{path: "/sites", name: "sites", look: lookSites},
 		{path: "/sites/{name}", name: "sites", look: lookSites},

@@ -58,6 +58,7 @@ var shown = []struct {
 	{"guest-backup", "/guests/ehr-db/backups", night},
 	{"guest-snapshots", "/guests/archive/backups", func() *invented.Site { return night().WithBusyTabs(time.Now()) }},
 	{"guest-hardware", "/guests/archive/hardware", func() *invented.Site { return night().WithBusyTabs(time.Now()) }},
+	{"support", "/support", night},
 	{"guest-history", "/guests/ehr-web/history", night},
 	{"order-backup-plan", "/guests/ehr-db/do/backup-plan", night},
 	{"images", "/images", night},

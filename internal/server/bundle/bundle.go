@@ -7,9 +7,11 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,11 +37,20 @@ const (
 // ErrNoMember says that Options.Members names one that the cluster does not have.
 var ErrNoMember = errors.New("no such member")
 
+// ErrNoGuest says the same of Options.GuestData.
+var ErrNoGuest = errors.New("no such guest")
+
+// Name is the name of a bundle written now, without the extension.
+func Name() string { return "pollux-support-" + time.Now().UTC().Format("20060102T150405Z") }
+
 // Options say what to collect.
 type Options struct {
 	Client  *console.Client
 	Version string   // of this program
 	Members []string // empty: all
+	// GuestData names the guests whose screens, serial output and general registers are included, in Operator's name.
+	GuestData []string
+	Operator  string
 	// AsViewer removes from an answer of the API what may hold a secret.
 	AsViewer func(answer any) any
 	// Local collects this machine's part without its daemon. It is nil if the client is for another machine.
@@ -52,6 +63,8 @@ type Options struct {
 type Result struct {
 	Members []string `json:"members"` // of which it has files
 	Missing []string `json:"missing"`
+	// GuestData names the guests of which it has data.
+	GuestData []string `json:"guest_data,omitempty"`
 }
 
 // archive is a bundle that is being written.
@@ -83,12 +96,16 @@ func Write(ctx context.Context, w io.Writer, root string, o Options) (Result, er
 		return a.Result, err
 	default:
 		a.miss("the cluster's status and other members: %v. Run `pollux support-bundle` on another member too", err)
+		if len(o.GuestData) > 0 {
+			a.miss("guest data: it needs a running daemon")
+		}
 		name, part := o.Local(ctx)
 		a.member(name, part)
 	}
 	a.part("local", o.Extra)
 	slices.Sort(a.Members)
 	slices.Sort(a.Missing)
+	slices.Sort(a.GuestData)
 	a.write("README.txt", a.readme(o.Version))
 	return a.Result, errors.Join(a.err, ctx.Err(), a.tar.Close(), zip.Close())
 }
@@ -101,6 +118,11 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 	for _, name := range o.Members {
 		if !slices.ContainsFunc(members, func(m console.Member) bool { return m.Name == name }) {
 			return fmt.Errorf("%w: %q", ErrNoMember, name)
+		}
+	}
+	for _, name := range o.GuestData {
+		if !slices.ContainsFunc(status.Guests, func(g console.Guest) bool { return g.Name == name }) {
+			return fmt.Errorf("%w: %q", ErrNoGuest, name)
 		}
 	}
 	a.answer(o, "cluster/status.json", status, nil)
@@ -133,8 +155,44 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 			})
 		}
 	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(o.GuestData))) {
+		turns <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-turns }()
+			a.guestData(ctx, o, name)
+		})
+	}
 	wg.Wait()
 	return nil
+}
+
+func (a *archive) guestData(ctx context.Context, o Options, guest string) {
+	ctx, cancel := context.WithTimeout(ctx, memberTime)
+	defer cancel()
+	part, err := o.Client.SupportGuestData(ctx, guest, console.GuestDataRequest{Operator: o.Operator})
+	if err != nil {
+		a.miss("guest-data/%s: %v", guest, err)
+		return
+	}
+	a.part("guest-data/"+guest, *part)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(part.Files) > 0 {
+		a.GuestData = append(a.GuestData, guest)
+	}
+}
+
+// refilter applies this version's filter to the logs of another version. That of 0.4.0 leaves notes in sentences.
+func refilter(part hostinfo.Support, version string) hostinfo.Support {
+	if slices.Contains(part.Files, hostinfo.SupportFile{Name: "version.txt", Text: version + "\n"}) {
+		return part
+	}
+	for i, f := range part.Files {
+		if ext := path.Ext(f.Name); ext == ".log" || ext == ".jsonl" {
+			part.Files[i].Text = support.Log([]byte(f.Text))
+		}
+	}
+	return part
 }
 
 // collect gets a member's part, or else what older members and the other members' copies of its event log can tell.
@@ -144,7 +202,7 @@ func collect(ctx context.Context, o Options, m console.Member, status *console.C
 	whole, err := o.Client.Support(asked, m.Name)
 	switch {
 	case err == nil:
-		return *whole
+		return refilter(*whole, o.Version)
 	case m.Name == status.Host && o.Local != nil:
 		_, part = o.Local(ctx)
 		part.Missing = append(part.Missing, "the daemon's recent log: "+err.Error())
@@ -211,6 +269,14 @@ func (a *archive) part(dir string, part hostinfo.Support) {
 			a.miss("%s: the file %.80q has an invalid name or is too large", dir, f.Name)
 			continue
 		}
+		if f.Base64 {
+			data, err := base64.StdEncoding.DecodeString(f.Text)
+			if err != nil {
+				a.miss("%s/%s: %v", dir, f.Name, err)
+				continue
+			}
+			f.Text = string(data)
+		}
 		a.add(dir+"/"+f.Name, f.Text)
 	}
 	for _, what := range part.Missing[:min(len(part.Missing), most)] {
@@ -251,16 +317,22 @@ func (a *archive) readme(version string) string {
 	if len(a.Missing) > 0 {
 		missing = strings.Join(a.Missing, "\n  ")
 	}
+	guestData := "It has no guest data: no screens, serial output or general registers."
+	if len(a.GuestData) > 0 {
+		guestData = "IT CONTAINS GUEST DATA of " + strings.Join(a.GuestData, ", ") + ", as an administrator requested. guest-data/ has screens, serial output\n" +
+			"and general registers, which may show passwords or personal data. Review it before you share the bundle."
+	}
 	return fmt.Sprintf(`Pollux support bundle, written by version %s at %s
+%s
 
 cluster/   status, alarms and load, as the member that was asked sees them
-members/   each member's version, configuration, logs and hardware
-local/     the CPU and KVM profile of the machine that wrote the bundle
+members/   each member's version, configuration, logs and hardware; in guests/, the state of each guest process
+local/     the CPU and KVM profile of the machine that ran the command, if it is a member
 
-The bundle has no keys, passwords, tokens, disks, memory, screens or serial consoles. Other texts that could hold
-a secret are replaced by %q or "(operators see it)". It does have names, addresses, paths and serial numbers.
+These directories have no keys, passwords, tokens, notes, disks or memory. Other texts that could hold
+a secret are replaced by %q or "(operators see it)". They do have names, addresses, paths and serial numbers.
 
 Missing:
   %s
-`, version, a.time.UTC().Format(time.RFC3339), support.Withheld, missing)
+`, version, a.time.UTC().Format(time.RFC3339), guestData, support.Withheld, missing)
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A member of 0.3.0 contributes what its API has. No member chooses paths outside its directory.
+// A member of 0.3.0 contributes what its API has, and another version's logs are filtered again. No member chooses paths outside its directory.
 func TestOldMembersAndBadNames(t *testing.T) {
 	mux := http.NewServeMux()
 	for route, answer := range map[string]string{
 		"GET /api/v1/status":              `{"host":"a","behind":["old"],"members":[{"name":"a"},{"name":"old","version":"0.3.0"}]}`,
-		"GET /api/v1/members/a/support":   `{"files":[{"name":"version.txt","text":"new"},{"name":"../../escape","text":"x"},{"name":"guests/..","text":"x"}]}`,
+		"GET /api/v1/members/a/support":   `{"files":[{"name":"version.txt","text":"new"},{"name":"daemon.log","text":"b is in maintenance (SECRET)"},{"name":"../../escape","text":"x"},{"name":"guests/..","text":"x"}]}`,
 		"POST /api/v1/members/old/survey": `{"host":"old","machine":{"vendor":"Example"}}`,
 		"GET /api/v1/history":             `{"seq":1,"kind":"operator","detail":{"what":"set-labels","note":"SECRET"}}` + "\n" + `{"end":{"events":1}}` + "\n",
 	} {

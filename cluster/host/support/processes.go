@@ -1,0 +1,140 @@
+package support
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
+)
+
+const (
+	// GuestDataCall is the name under which members ask a host for GuestData.
+	GuestDataCall = "support-guest-data"
+
+	processTime = 10 * time.Second
+	// Processes are asked one after the other, but without waiting for one that hangs.
+	processStagger = 20 * time.Millisecond
+)
+
+func processName(p *process.Process) string {
+	return strings.TrimSuffix(filepath.Base(p.LogPath()), ".log")
+}
+
+func processSources(processes []*process.Process) (all []source) {
+	for i, p := range processes {
+		all = append(all,
+			source{guestLogDir + processName(p) + ".machine.txt", func(ctx context.Context) (string, error) {
+				throttle.Sleep(ctx, time.Duration(i)*processStagger)
+				return machine(ctx, p, false)
+			}},
+			source{guestLogDir + processName(p) + ".threads.txt", func(ctx context.Context) (string, error) {
+				throttle.Sleep(ctx, time.Duration(i)*processStagger)
+				return threads(p.PID())
+			}})
+	}
+	return all
+}
+
+func machine(ctx context.Context, p *process.Process, guestData bool) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, processTime)
+	defer cancel()
+	_, status, known := p.Said()
+	header := ""
+	if known {
+		header = fmt.Sprintf("role=%s mode=%s term=%d status_age_ms=%d\n\n", status.Role, status.Mode, status.Term, p.StatusAge().Milliseconds())
+	}
+	text, err := p.Diagnose(ctx, guestData)
+	return Log([]byte(header + text)), err
+}
+
+// threads says where each thread of a process waits. It asks the kernel, so it also works for a process that hangs.
+func threads(pid int) (string, error) {
+	dir := fmt.Sprintf("/proc/%d/task", pid)
+	tasks, err := os.ReadDir(dir)
+	var out strings.Builder
+	for _, task := range tasks {
+		read := func(name string) string {
+			b, _ := os.ReadFile(filepath.Join(dir, task.Name(), name)) // the thread may have ended
+			return strings.TrimSpace(string(b))
+		}
+		_, state, _ := strings.Cut(read("status"), "\nState:\t")
+		state, _, _ = strings.Cut(state, "\n")
+		fmt.Fprintf(&out, "%s %q %s wchan=%s schedstat=%s\n", task.Name(), read("comm"), state, read("wchan"), read("schedstat"))
+		if strings.HasPrefix(state, "D") {
+			fmt.Fprintln(&out, read("stack"))
+		}
+	}
+	return out.String(), err
+}
+
+// firmwarePackages lists the installed versions, since OVMF's image does not have its own.
+func firmwarePackages(ctx context.Context) (string, error) {
+	var all []byte
+	for _, args := range [][]string{{"dpkg-query", "--show", "ovmf", "seabios", "swtpm"}, {"rpm", "--query", "edk2-ovmf", "seabios-bin", "swtpm"}} {
+		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+		cmd.WaitDelay = time.Second
+		if all, _ = cmd.Output(); len(all) > 0 { // it fails if any of them is not installed
+			break
+		}
+	}
+	return Log(all), nil
+}
+
+// GuestData collects what Collect leaves out about a guest: serial output, general registers and the screen. The caller has audited it.
+func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen bool, processes []*process.Process) hostinfo.Support {
+	ctx, cancel := context.WithTimeout(ctx, Time)
+	defer cancel()
+	all := []source{{"serial.txt", func(context.Context) (string, error) { return serial(disks.ConsoleLog(cfg.GuestDir(guest))) }}}
+	for _, p := range processes {
+		if p.Guest != guest {
+			continue
+		}
+		name := strings.TrimPrefix(processName(p), guest+"-")
+		all = append(all, source{name + ".machine.txt", func(ctx context.Context) (string, error) { return machine(ctx, p, true) }})
+		if _, status, _ := p.Said(); hasScreen && status.Role == link.RolePrimary {
+			all = append(all, source{screenFile, func(ctx context.Context) (string, error) { return screen(ctx, p) }})
+		}
+	}
+	return gather(ctx, all)
+}
+
+func serial(path string) (string, error) {
+	b, err := tail(path, link.ConsoleMax)
+	if errors.Is(err, os.ErrNotExist) { // the guest has not run here
+		return "", nil
+	}
+	var out strings.Builder
+	for line := range strings.Lines(string(b)) {
+		fmt.Fprintln(&out, plain.Text(strings.TrimRight(line, "\r\n")))
+	}
+	return out.String(), err
+}
+
+// screenFile is the only binary file.
+const screenFile = "screen.png"
+
+func screen(ctx context.Context, p *process.Process) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, processTime)
+	defer cancel()
+	a, err := p.AskScreen(ctx, link.ScreenQuestion{})
+	if err != nil {
+		return "", err
+	}
+	if a.Picture == nil || len(a.Picture.Parts) != 1 {
+		return "", fmt.Errorf("no picture: %s", a.Error)
+	}
+	return base64.StdEncoding.EncodeToString(a.Picture.Parts[0].PNG), nil
+}
