@@ -170,6 +170,9 @@ func (a *archive) guestData(ctx context.Context, o Options, guest string) {
 	ctx, cancel := context.WithTimeout(ctx, memberTime)
 	defer cancel()
 	part, err := o.Client.SupportGuestData(ctx, guest, console.GuestDataRequest{Operator: o.Operator})
+	if err == nil && len(part.Files)+len(part.Missing) == 0 {
+		err = errors.New("the guest has no process and no serial output")
+	}
 	if err != nil {
 		a.miss("guest-data/%s: %v", guest, err)
 		return

@@ -2,9 +2,11 @@ package member
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"image"
 	"image/png"
+	"io"
 	"reflect"
 	"strings"
 	"testing"
@@ -15,6 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/display"
 	"github.com/pollux-ha/pollux/display/displaytest"
+	"github.com/pollux-ha/pollux/internal/server/api"
+	"github.com/pollux-ha/pollux/internal/server/bundle"
 )
 
 // screenOf is what the stand-in for a guest shows on a host.
@@ -40,6 +44,19 @@ func usesScreen(t *testing.T, a, b, w *machine, move func()) {
 	}
 	if p, err := png.Decode(bytes.NewReader(shot)); err != nil || !reflect.DeepEqual(p, screenOf("a")) {
 		t.Errorf("the screenshot shows something else: %v", err)
+	}
+	var archive bytes.Buffer
+	o := bundle.Options{Client: w.client, Members: []string{w.cfg.Name}, GuestData: []string{"g"}, AsViewer: api.AsViewer}
+	result, err := bundle.Write(ctx, &archive, "b", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	zip, err := gzip.NewReader(&archive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if files, err := io.ReadAll(zip); err != nil || !bytes.Contains(files, shot) {
+		t.Errorf("a bundle with guest data lacks the screen: %v, %q", err, result.Missing)
 	}
 	types := func(number uint64, key display.Key) error {
 		return w.client.TypeOnScreen(ctx, "g", console.ScreenRequest{Operator: "jane", ScreenInput: display.Input{Viewer: 5, First: number, Events: []display.Event{{Key: key}}}})

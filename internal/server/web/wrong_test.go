@@ -1,6 +1,8 @@
 package web
 
 import (
+	"compress/gzip"
+	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -35,6 +37,13 @@ func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 			site.Set("/guests/asleep", asleep)
 			answer := post(New(refusing{site}, nil), g.post, fields)
 			text := answer.Body.String()
+			if zip, err := gzip.NewReader(answer.Body); err == nil && g.post == "/support" && what != "nonsense" {
+				// A bundle needs no field, and lists refusals in its README.txt.
+				if files, err := io.ReadAll(zip); err != nil || len(fields) > 0 && !strings.Contains(string(files), "guest-data/ehr-db: "+refusal) {
+					t.Errorf("%s, %s: the bundle does not tell what was refused: %v", order, what, err)
+				}
+				continue
+			}
 			if answer.Code < 400 || answer.Code >= 500 || strings.Contains(text, "template") || strings.Contains(text, refusal) {
 				t.Errorf("%s, %s: %d %.300s", order, what, answer.Code, text)
 			}

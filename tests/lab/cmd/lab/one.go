@@ -77,11 +77,6 @@ func withPrograms(ctx context.Context, needed ...string) (map[string]string, err
 		return nil, err
 	}
 	files := map[string]string{"/bin/pollux": pollux}
-	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {
-		if dir == filepath.Join(parts.Root(), "vmm") && exists(p) {
-			files[p] = p
-		}
-	}
 	for _, name := range programs {
 		if err := addProgram(ctx, files, name); err != nil && slices.Contains(needed, name) {
 			return nil, fmt.Errorf("%w; as root: sh tests/setup.sh test", err)
@@ -181,6 +176,11 @@ func runTest(ctx context.Context, args []string) error {
 	for _, name := range programs {
 		if err := addProgram(ctx, files, name); err != nil {
 			say("lab: %v", err) // its tests say that they need it
+		}
+	}
+	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {
+		if dir == filepath.Join(parts.Root(), "vmm") && exists(p) {
+			files[p] = p
 		}
 	}
 	start := lab.Lone
