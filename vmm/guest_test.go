@@ -1,6 +1,7 @@
 package vmm
 
 import (
+	"context"
 	"encoding/binary"
 	"math"
 	"testing"
@@ -72,6 +73,7 @@ func newMachine(t testing.TB, cfg Config) *Machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		m.Diagnose(context.Background(), 0, 0) // it must cope with every device, in whatever state a test leaves it
 		if err := m.Close(); err != nil {
 			t.Errorf("close: %v", err)
 		}

@@ -362,6 +362,9 @@ func TestSupportBundle(t *testing.T) {
 			t.Errorf("%s has not logged who took guest data", host)
 		}
 	}
+	if events := p.run("events", "--about", "data"); !strings.Contains(events, "collect the screen") {
+		t.Errorf("the events about guest data are %s", events)
+	}
 	p.run("user", "add", "otto", "--role", "operator", "--password-file", p.file(password))
 	if status, page := p.download("otto", password, withData); status != http.StatusForbidden {
 		t.Errorf("an operator gets %d: %.200q", status, page)

@@ -113,7 +113,7 @@ var table = map[string]Info{
 	"stop":                             {Audit{"stop", "stopped", "{guest}", Forwarded | Urgent}, false, "power"},
 	"stop-drill":                       {Audit{"stop", "stopped", "the drill of {guest}", Forwarded | Urgent}, false, ""},
 	"stop-task":                        {Audit{"stop", "stopped", "a task[, {task}]", 0}, false, ""},
-	"support-guest-data":               {Audit{"collect", "collected", "the screen, serial output and registers of {guest}", Exception}, true, ""},
+	"support-guest-data":               {Audit{"collect", "collected", "the screen, serial output and registers of {guest}", Data | Exception}, true, ""},
 	"survey":                           {Audit{"survey", "surveyed", "{name} from quarantine", 0}, true, ""},
 	"suspend":                          {Audit{"suspend", "suspended", "{guest}", Forwarded}, false, "power"},
 	"switchover":                       {Audit{"switch over", "switched over", "{guest}[ from {from} to {to}]", Forwarded}, false, "move"},

@@ -25,7 +25,7 @@ func AsViewer(answer any) any { return veil(reflect.ValueOf(answer)).Interface()
 var CollectGuestData = declare(Declaration{
 	Name: support.GuestDataCall, Route: "POST /api/v1/guests/{name}/support", Summary: "Collect guest data for a support bundle",
 	Roles: admins,
-	Audit: logged("collect", "collected", "the screen, serial output and registers of {guest}", opinfo.Exception),
+	Audit: logged("collect", "collected", "the screen, serial output and registers of {guest}", opinfo.Exception|opinfo.Data),
 }, func(c *call, _ *console.GuestDataRequest, out *console.Support) (action, error) {
 	out.Files = []hostinfo.SupportFile{}
 	return func() error {
