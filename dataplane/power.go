@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,6 +56,7 @@ type life struct {
 	turn  uint64              // rises with each event and order: what waits under an older one is void
 	kept  platform.PowerEvent // the guest stands still after it, until somebody orders otherwise; 0: it does not
 	pace  resetPace
+	loop  crashLoop
 	dump  *link.Dump
 	dumps int    // that were ordered
 	off   string // the guest has stopped for good, and why
@@ -77,6 +79,16 @@ func (l *life) is(turn uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.turn == turn
+}
+
+// countReset records a reset that the guest has caused, and returns how long it has to wait.
+func (l *life) countReset(crashed bool) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := fencing.Boot()
+	pause := l.pace.next(now)
+	l.loop.reset(crashed, now, pause)
+	return pause
 }
 
 func (l *life) resetReason() string {
@@ -120,8 +132,8 @@ func died(ev platform.PowerEvent) string {
 func (p *process) power(ev platform.PowerEvent) {
 	if !ev.Died() {
 		if ev == platform.Reset {
-			why := p.life.resetReason() // begin forgets the crash
-			p.reset(p.life.begin(0), why, true)
+			why, pause := p.life.resetReason(), p.life.countReset(p.life.crashed.Load()) // begin forgets the crash
+			p.reset(p.life.begin(0), why, pause)
 			return
 		}
 		p.life.begin(0)
@@ -141,7 +153,7 @@ func (p *process) power(ev platform.PowerEvent) {
 	default:
 		turn := p.life.begin(0)
 		p.recordCrash(why)
-		p.reset(turn, why, true)
+		p.reset(turn, why, p.life.countReset(true))
 	}
 }
 
@@ -165,15 +177,9 @@ func (p *process) stopGuest(why string) {
 	}
 }
 
-// reset has the guest boot again, after a pause if paced is set and it comes too often.
-func (p *process) reset(turn uint64, why string, paced bool) {
+// reset has the guest boot again, after a pause.
+func (p *process) reset(turn uint64, why string, pause time.Duration) {
 	detail := map[string]any{"reason": why}
-	var pause time.Duration
-	if paced {
-		p.life.mu.Lock()
-		pause = p.life.pace.next(fencing.Boot())
-		p.life.mu.Unlock()
-	}
 	if pause > 0 {
 		detail["waits_seconds"] = pause.Seconds()
 	}
@@ -311,6 +317,10 @@ func (p *process) tellLife(s *link.Status) {
 	s.Dump = p.life.dump
 	if s.Role == link.RolePrimary {
 		s.Off = p.life.off
+		now := fencing.Boot()
+		if text, since := p.life.loop.active(now); text != "" {
+			s.Facts = append(slices.Clip(s.Facts), link.Fact{Kind: link.FactCrashLoop, Text: text, Since: link.At(time.Now().Add(since - now))})
+		}
 	}
 	if p.life.kept != 0 && s.Role == link.RolePrimary {
 		s.Kept = p.life.kept.String()

@@ -159,7 +159,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderPowerButton:
 		p.powerButton()
 	case link.OrderReset:
-		p.reset(p.life.begin(0), "an operator requested it", false)
+		p.reset(p.life.begin(0), "an operator requested it", 0)
 	case link.OrderDump:
 		p.writeDump(o.Path, file, o.EncryptTo)
 		file = nil

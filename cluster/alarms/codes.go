@@ -3,6 +3,7 @@ package alarms
 // Codes of alarms. They are stable.
 const (
 	GuestDown         = "guest-down"          // nobody runs a guest that should run
+	GuestCrashed      = "guest-crashed"       // a guest is paused after a crash, or crashes at every boot
 	GuestDegraded     = "guest-degraded"      // the subject is a part under the guest that hangs or is slow
 	GuestHalted       = "guest-halted"        // a guest has stopped without an order
 	GuestUnknown      = "guest-unknown"       // the asked member can't say whether the guest runs
@@ -109,6 +110,7 @@ type kind struct {
 // kinds are all of them. What takes a guest down, or would at the next fault, wants somebody now.
 var kinds = map[string]kind{
 	GuestDown:         {Act, "a-guest-is-down"},
+	GuestCrashed:      {Act, "a-guest-has-crashed"},
 	GuestDegraded:     {Act, "a-guest-is-degraded"},
 	GuestHalted:       {Act, "a-guest-stopped"},
 	GuestUnknown:      {Act, "a-guest-is-down"},

@@ -27,6 +27,7 @@ const (
 	FactNoStream   = "no-stream"   // there is no checkpoint stream to the replica; Text is why the last attempt failed, if one has
 	FactStream     = "stream"      // there is one
 	FactCatchUp    = "catch-up"    // the guest stands still until the replica has caught up
+	FactCrashLoop  = "crash-loop"  // the guest fails at every boot
 	FactEnded      = "ended"       // this process does not run the guest any more
 
 	// Of a process that holds the guest's copy.

@@ -93,7 +93,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		}
 		switch {
 		case !risk[g.Name]:
-		case health.IsDown(g.State):
+		case health.IsOutage(g.State):
 			down++
 		default:
 			unprotected++

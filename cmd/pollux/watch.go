@@ -156,7 +156,7 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 // urgency puts guests first that are down, then those without protection, and last those that nobody wants to run.
 func urgency(g *console.Guest) int {
 	switch {
-	case health.IsDown(g.State):
+	case health.IsOutage(g.State):
 		return 0
 	case health.Rests(g.State):
 		return 3

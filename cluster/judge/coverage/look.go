@@ -89,6 +89,10 @@ func See(a pact.Assignment, h health.Health, host string, majority bool, hears f
 		l.State, l.Code, l.Text = Down, string(a.Halted), "it "+a.Halted.Text()
 		return l
 	}
+	if r := h.Crash; r != nil {
+		l.State, l.Code, l.Text, l.Since = Down, r.Code, short(r.Text), r.Since.Time
+		return l
+	}
 	if r := h.Restart; r != nil && h.State != health.Stopping {
 		l.State, l.Code, l.Host, l.Since = Down, r.Code, r.Host, r.Since.Time
 		l.Text = "it was restarting on " + r.Host + " after a failover, and had lost its memory and connections"

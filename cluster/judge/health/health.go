@@ -34,13 +34,14 @@ const (
 	Protected   = "protected"       // it runs, and a takeover would succeed now
 	Mirrored    = link.ModeMirrored // it runs, and a takeover would now restart it from the replica's disks
 	Unprotected = "unprotected"     // it runs and has a replica, and a takeover would fail now
+	Crashed     = "crashed"         // it is paused after a crash, or crashes at every boot; only in Health.Reported
 	Down        = "down"            // it should run, and nobody that answers runs it or is about to
 	Lost        = "lost"            // the same, and no disk copy that answers is known to be the current one
 	Unknown     = "unknown"         // nobody that answers runs it, and this member is cut off from the majority: others may know better
 )
 
 // States are all of them.
-var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Mirrored, Unprotected, Down, Lost, Unknown}
+var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Mirrored, Unprotected, Crashed, Down, Lost, Unknown}
 
 // Reason is one cause for which a guest is not as it should be.
 type Reason struct {
@@ -92,6 +93,8 @@ const (
 	NoMedium     = "no-medium"      // the replica's host has not got the medium that is in the guest's drive
 	Unfit        = "unfit"          // the replica's host could not go on with the guest
 	Restarting   = "restarting"     // the guest has failed over to its mirror, and is not up yet
+	CrashPaused  = "crash-paused"   // the guest is paused after a crash
+	CrashLoop    = "crash-loop"     // the guest fails at every boot
 	OneHost      = "one-host"       // the guest has no second host
 )
 
@@ -148,6 +151,8 @@ type Health struct {
 	Restart *Reason
 	// Unreachable is set while the guest runs on a host that has lost one of its networks.
 	Unreachable *Reason
+	// Crash is set while the guest is paused after a crash, or crashes at every boot.
+	Crash *Reason
 	// Copy is set while a mirrored guest's memory is being copied.
 	Copy *MemoryCopy
 
@@ -207,7 +212,7 @@ func (f *Facts) majority(without string) bool { return f.votes(without).Decide()
 
 // Judge decides.
 func Judge(f Facts) Health {
-	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Copy: f.memoryCopy()}
+	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy()}
 	switch h.State {
 	case Protected, Mirrored:
 		if h.Reasons = f.spoils(); len(h.Reasons) > 0 {

@@ -121,7 +121,7 @@ func (f *Facts) detail(h Health) string {
 			all = append(all, text)
 		}
 	}
-	for _, r := range h.Reasons {
+	for _, r := range h.Reported().Reasons {
 		add(r.text(false))
 	}
 	add(h.doing)

@@ -107,14 +107,8 @@ func beside(s *link.Status) (all []string) {
 	if s.NoRoom != "" {
 		all = append(all, s.NoRoom)
 	}
-	switch s.Kept {
-	case "":
-	case "panic":
-		all = append(all, "the guest's kernel has panicked, paused for a dump")
-	case "watchdog":
-		all = append(all, "the guest's watchdog has expired, paused for a dump")
-	default:
-		all = append(all, "the guest has crashed, paused for a dump")
+	if s.Kept != "" {
+		all = append(all, pausedText(s.Kept))
 	}
 	if s.Freeze != nil && !s.Freeze.Until.IsZero() {
 		all = append(all, "the guest's file systems are frozen for a backup or snapshot, until "+link.At(s.Freeze.Until).String()+" at the latest")

@@ -93,7 +93,7 @@ func TestWhy(t *testing.T) {
 		{"kept, and nothing else to tell", facts(alone, func(f *Facts) {
 			s := f.Hosts["a"].Processes[0].Status
 			s.Mode, s.Detail, s.Facts, s.Kept = "solo", "the guest has crashed, paused for a dump", []link.Fact{}, "crash"
-		}), Solo, "the guest is waiting for a replica on b; the guest has crashed, paused for a dump", "", "(solo): the guest is waiting for a replica on b"},
+		}), Solo, "the guest has crashed, paused for a dump; the guest is waiting for a replica on b", "", "(solo): the guest is waiting for a replica on b"},
 		{"the loser still drains", facts(alone, tells("solo", calling), says("b", knowing(onB, "stopped", link.Fact{Kind: link.FactEnded, Text: "a runs the guest"}))), Solo,
 			"the replica on b is about to synchronize", "", ""},
 

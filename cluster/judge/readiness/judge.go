@@ -141,7 +141,7 @@ func (f *Facts) atRisk(losses []Loss) []string {
 	}
 	all := []string{}
 	for i := range f.Guests {
-		if g := &f.Guests[i]; lost[g.Guest.Guest] || IsAtRisk(&g.Guest, g.Health.State) {
+		if g := &f.Guests[i]; lost[g.Guest.Guest] || IsAtRisk(&g.Guest, g.Health.Reported().State) {
 			all = append(all, g.Guest.Guest)
 		}
 	}
@@ -228,8 +228,9 @@ func (f *Facts) weaknesses() map[string][]health.Reason {
 }
 
 func (f *Facts) guest(g *GuestFacts) Guest {
-	o := Guest{Name: g.Guest.Guest, State: g.Health.State, Ready: g.Health.State == health.Protected, Reasons: g.Health.Against}
-	if g.Filling != nil && g.Health.State == health.Syncing {
+	h := g.Health.Reported()
+	o := Guest{Name: g.Guest.Guest, State: h.State, Ready: h.State == health.Protected, Reasons: h.Against}
+	if g.Filling != nil && h.State == health.Syncing {
 		percent := g.Filling.percent()
 		text := fmt.Sprintf("the replica is synchronizing: %.0f %% done", percent)
 		o.Percent = &percent
@@ -241,6 +242,8 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 		o.Reasons = append([]health.Reason{{Code: ReplicaFills, Text: text}}, o.Reasons...)
 	}
 	switch {
+	case h.State == health.Crashed:
+		o.Sentence = "Its operating system is down."
 	case o.Ready:
 		o.Sentence = fmt.Sprintf("%s takes over if %s is lost.", g.Guest.Replica.Host, g.Guest.Primary.Host)
 	case g.Health.State == health.Mirrored:
@@ -435,7 +438,7 @@ func (f *Facts) sentence(c Cluster) string {
 		case !Counts(&g.Guest):
 		case g.Health.State == health.Unknown:
 			unknown = append(unknown, name)
-		case g.down():
+		case g.down(), g.Health.Crash != nil:
 			down = append(down, name)
 		case g.Health.State == health.Starting:
 			starting = append(starting, name)

@@ -45,6 +45,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 			a.Because = explain.reasons(g.Health.Reasons)
 			all = append(all, a)
 		}
+		all = append(all, crashed(g)...)
 		all = append(all, alone(&g.Assignment)...)
 		all = append(all, degraded(g)...)
 		all = append(all, halted(&g.Assignment)...)

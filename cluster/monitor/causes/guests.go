@@ -47,6 +47,15 @@ func guest(g *picture.Guest, away func(host string) bool) []alarms.Alarm {
 	return []alarms.Alarm{raise(a, text, remedy).Seen(last).Worded(line)}
 }
 
+// crashed is the alarm for a guest whose process runs, but whose operating system does not.
+func crashed(g *picture.Guest) []alarms.Alarm {
+	r := g.Health.Crash
+	if r == nil {
+		return nil
+	}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).Seen(r.Since.Time).Joined("; ")}
+}
+
 // halted is the alarm for a guest that has stopped without an order, and stays off.
 func halted(a *pact.Assignment) []alarms.Alarm {
 	if a.Halted == "" || a.Desired == pact.DesiredRunning || a.IsTrial() {

@@ -79,7 +79,7 @@ var ProtectGuest = declare(Declaration{
 		if err == nil {
 			err = c.describe(g)
 		}
-		if err == nil && wanted(q.Wait) && (g.Assignment.Mode != pact.Protected || g.State == health.Unprotected || health.IsDown(g.State)) {
+		if err == nil && wanted(q.Wait) && (g.Assignment.Mode != pact.Protected || g.State == health.Unprotected || health.IsOutage(g.State)) {
 			return console.Errorf(console.CodeUnprotected, "the guest is %s: %s", g.State, g.Detail)
 		}
 		return err

@@ -100,7 +100,7 @@ func (s *Server) story(r *http.Request) (any, error) {
 		scene.Before = h.Of(a.Guest, from, now)
 	}
 	s.d.Reports().Around(r.Context(), a, askTimeout)
-	scene.Now, scene.Halted = s.d.Reports().Health(a), a.Halted != ""
+	scene.Now, scene.Halted = s.d.Reports().Health(a).Reported(), a.Halted != ""
 	if a.Runs() {
 		scene.Primary, scene.Replica = a.Primary.Host, a.Replica.Host
 	}

@@ -57,7 +57,7 @@ func (e *exposition) cluster(v view) {
 // runs says whether a host runs a guest in that state.
 func runs(state string) bool {
 	switch state {
-	case health.Stopped, health.Suspending, health.Suspended, health.Starting, health.Down, health.Lost, health.Unknown:
+	case health.Stopped, health.Suspending, health.Suspended, health.Starting, health.Crashed, health.Down, health.Lost, health.Unknown:
 		return false
 	}
 	return true

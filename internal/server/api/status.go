@@ -52,7 +52,7 @@ func asGuests(all []picture.Guest) []console.Guest {
 }
 
 func asGuest(p *picture.Guest) console.Guest {
-	a, h := p.Assignment, p.Health
+	a, h := p.Assignment, p.Health.Reported()
 	g := console.Guest{
 		Name: a.Guest, Desired: a.Desired, Mode: a.ReportedMode(), Term: a.Term, CurrentDisk: a.CurrentDisk.Host,
 		State: h.State, Detail: h.Detail, Reasons: h.Reasons, Forced: p.Forced, Drill: p.Drill,

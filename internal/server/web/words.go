@@ -50,7 +50,7 @@ func toneOf(state string, against []reason, ready bool) tone {
 		return well
 	case health.Rests(state) || state == health.Stopping:
 		return quiet
-	case health.IsDown(state), state == health.Starting && len(against) > 0: // nobody runs it, and somebody has to see to that
+	case health.IsOutage(state), state == health.Starting && len(against) > 0: // nobody runs it, and somebody has to see to that
 		return act
 	}
 	return careful
