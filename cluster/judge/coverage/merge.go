@@ -38,11 +38,13 @@ type seen struct {
 type History struct {
 	guests map[string][]seen // by guest
 	off    map[string][]Away // by member: when the machine was off
+	// stops are the times at which a member with a quorum saw a guest stopped. A sealed record may end with that look, which then has no duration.
+	stops map[string][]time.Time
 }
 
 // Join puts the records of members together.
 func Join(records []Record) *History {
-	h := &History{guests: map[string][]seen{}, off: map[string][]Away{}}
+	h := &History{guests: map[string][]seen{}, off: map[string][]Away{}, stops: map[string][]time.Time{}}
 	for _, r := range records {
 		h.add(r)
 	}
@@ -85,6 +87,9 @@ func (h *History) add(r Record) {
 			}
 			if !e.Look.isStart() {
 				started(e.Look.Guest, e.Look.State == Down)
+				if e.Look.State == Stopped && e.Look.Sight >= FromAfar {
+					h.stops[e.Look.Guest] = append(h.stops[e.Look.Guest], e.Look.At)
+				}
 			}
 			if open[e.Look.Guest] = *e.Look; e.Look.Same(LookAway(e.Look.Guest, e.Look.At)) {
 				delete(open, e.Look.Guest)
@@ -145,7 +150,7 @@ func (h *History) Of(guest string, from, to time.Time) []Stretch {
 		piece.Guest, piece.From, piece.To = guest, cuts[i], cuts[i+1]
 		out = append(out, piece)
 	}
-	return cut(h.fill(join(settle(out))), from, to)
+	return cut(h.fill(h.stayStopped(join(settle(out)))), from, to)
 }
 
 // judge chooses what counts of what members saw at one moment: the worst that any of them saw that could see the guest. So nobody makes it better
@@ -231,6 +236,29 @@ func worse(a, b seen) int {
 
 func weight(state string) int {
 	return slices.Index([]string{Stopped, Protected, Mirrored, Unprotected, Down}, state)
+}
+
+// stayStopped marks unobserved time as stopped from a stop on, unless the guest was seen running after that.
+func (h *History) stayStopped(all []Stretch) (out []Stretch) {
+	var ran time.Time // earlier stops are outdated
+	for _, s := range all {
+		if s.State != Unknown {
+			if s.State != Stopped && (s.State != Down || s.Sight >= FromAfar) {
+				ran = later(s.From, s.To.Add(-noticeTime))
+			}
+			out = append(out, s)
+			continue
+		}
+		stopped := Stretch{From: s.To, To: s.To, Look: Look{Guest: s.Guest, State: Stopped}}
+		for _, at := range h.stops[s.Guest] {
+			if at.After(ran) {
+				stopped.From = earlier(stopped.From, later(at, s.From))
+			}
+		}
+		s.To = stopped.From
+		out = append(out, cut([]Stretch{s, stopped}, s.From, stopped.To)...)
+	}
+	return out
 }
 
 // fill judges the times that no member saw, which have one stretch each. A stopped guest stays so, because only members can start it. One whose hosts

@@ -162,6 +162,22 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b", "10 stopped 2", "20 away 30", "30 stopped 2", "40 protected 3 a>b")},
 			"0-10 protected, 10-40 stopped, 40-60 protected",
 		},
+		"a former host's record ends with the deletion, and the name is used again": {
+			[]Record{record(t, "a", 10, "0 protected 3 a>b", "10 stopped 2"), record(t, "c", 60, "40 protected 3 c>d")},
+			"0-10 protected, 10-40 stopped, 40-60 protected",
+		},
+		"a new member sees a deleted guest while it catches up": {
+			[]Record{record(t, "a", 10, "0 protected 3 a>b", "10 stopped 2"), record(t, "c", 60, "40 unknown 1", "41 stopped 1")},
+			"0-10 protected, 10-60 stopped",
+		},
+		"a removed host never learns of the deletion": {
+			[]Record{record(t, "a", 10, "0 unprotected 3 a", "10 stopped 2"), record(t, "b", 60, "5 unknown 1")},
+			"0-10 unprotected why-unprotected, 10-60 stopped",
+		},
+		"a stop says nothing about the time after the next start": {
+			[]Record{record(t, "a", 10, "0 protected 3 a>b", "10 stopped 2"), record(t, "c", 60, "20 protected 3 c>d", "30 unknown 1")},
+			"0-10 protected, 10-20 stopped, 20-30 protected, 30-60 unknown",
+		},
 		"a clock that was set forward": {
 			[]Record{record(t, "a", 90, "0 protected 3 a>b", "10 away 70", "70 protected 3 a>b")},
 			"0-10 protected, 10-70 unknown, 70-90 protected",
