@@ -62,14 +62,15 @@ const (
 	TokenEnds       = "token-ends"       // the subject is the user
 	TokenEnded      = "token-ended"      //
 
-	LinkDown   = "link-down"   // a replication link
-	LinkBad    = "link-bad"    //
-	WayNarrow  = "way-narrow"  // large packets vanish on the way to a member
-	NetLost    = "net-lost"    // a host has lost a network of its guests
-	NetWarning = "net-warning" //
-	CardLost   = "card-lost"   // a guest reaches nobody by a network card
-	CardWarns  = "card-warns"  //
-	SwitchTalk = "switch-talk" // a guest sends frames that may close a switch's port
+	LinkDown    = "link-down"    // a replication link
+	LinkBad     = "link-bad"     //
+	WayNarrow   = "way-narrow"   // large packets vanish on the way to a member
+	NetLost     = "net-lost"     // a host has lost a network of its guests
+	VLANMissing = "vlan-missing" // test frames in a network of guests do not pass between hosts
+	NetWarning  = "net-warning"  //
+	CardLost    = "card-lost"    // a guest reaches nobody by a network card
+	CardWarns   = "card-warns"   //
+	SwitchTalk  = "switch-talk"  // a guest sends frames that may close a switch's port
 
 	RAIDDegraded = "raid-degraded" // a software RAID array lacks a disk
 	BondDegraded = "bond-degraded" // a bond lacks a NIC or a link
@@ -169,14 +170,15 @@ var kinds = map[string]kind{
 	TokenEnds:       {Careful, "a-certificate-or-key-needs-attention"},
 	TokenEnded:      {Careful, "a-certificate-or-key-needs-attention"},
 
-	LinkDown:   {Careful, "a-link-is-down"},
-	LinkBad:    {Careful, "a-link-drops-large-packets"},
-	WayNarrow:  {Careful, "the-path-to-a-member-drops-large-packets"},
-	NetLost:    {Act, "a-host-has-lost-the-guests-network"},
-	NetWarning: {Careful, "a-guest-has-no-network"},
-	CardLost:   {Act, "a-guest-has-no-network"},
-	CardWarns:  {Careful, "a-guest-has-no-network"},
-	SwitchTalk: {Careful, "a-guest-sends-spanning-tree-frames"},
+	LinkDown:    {Careful, "a-link-is-down"},
+	LinkBad:     {Careful, "a-link-drops-large-packets"},
+	WayNarrow:   {Careful, "the-path-to-a-member-drops-large-packets"},
+	NetLost:     {Act, "a-host-has-lost-the-guests-network"},
+	VLANMissing: {Act, "a-vlan-is-missing"},
+	NetWarning:  {Careful, "a-guest-has-no-network"},
+	CardLost:    {Act, "a-guest-has-no-network"},
+	CardWarns:   {Careful, "a-guest-has-no-network"},
+	SwitchTalk:  {Careful, "a-guest-sends-spanning-tree-frames"},
 
 	RAIDDegraded: {Careful, "a-raid-array-is-degraded"},
 	BondDegraded: {Careful, "a-bond-is-degraded"},

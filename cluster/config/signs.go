@@ -19,6 +19,8 @@ type Network struct {
 	// Probe are IPv4 addresses behind the bridges that answer as long as the network works, by the name that guests
 	// use for the bridge, followed by /ID for a VLAN. Without one the carrier of the bridge's cables has to do.
 	Probe map[string]netip.Addr `toml:"probe"`
+	// SkipPeerTest are networks, named as in Probe, in which this host exchanges no test frames with others.
+	SkipPeerTest []string `toml:"skip_peer_test"`
 }
 
 // Predict says from how many memory errors on a host's memory is taken to be about to fail.
@@ -51,6 +53,12 @@ func (n Network) validate() error {
 	var errs []error
 	if n.Patience < 0 {
 		errs = append(errs, fmt.Errorf("network.patience = %q is negative", n.Patience))
+	}
+	for _, name := range n.SkipPeerTest {
+		var nic pact.NetSpec
+		if err := nic.MoveTo(name); err != nil || name == "" || nic.Network() != name {
+			errs = append(errs, fmt.Errorf("network.skip_peer_test: %q is not a network such as \"lan\" or \"lan/20\"", name))
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Probe)) {
 		var nic pact.NetSpec

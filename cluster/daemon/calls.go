@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/support"
+	"github.com/pollux-ha/pollux/cluster/monitor"
 	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
 	"github.com/pollux-ha/pollux/cluster/peers"
@@ -55,6 +56,7 @@ func (d *Daemon) calls() []call {
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
+		{monitor.FramesCall, hostsOnly, d.monitor.AnswerFrames},
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},

@@ -36,6 +36,7 @@ var asked = map[string]string{
 	"clock": "host witness",
 	"gauge": "host", // to measure a replication link
 
+	"test-frames": "host",
 	"key-status":  "host witness",
 	"key-secrets": "host", // a witness holds no encryption keys
 

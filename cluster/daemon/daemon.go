@@ -280,7 +280,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.notary = d.newNotary()
 	d.monitor = monitor.New(monitor.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Records: d.records, Operators: d.operators, Tasks: d.tasks, Node: d.node, Keepers: d.keepers,
-		Quarantine: d.quarantine, Twins: d.twins,
+		Quarantine: d.quarantine, Twins: d.twins, Peers: d.peers,
 	})
 	d.evacuation = evacuation.New(evacuation.Parts{
 		Config: d.cfg, Operators: d.operators, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Quarantine: d.quarantine,

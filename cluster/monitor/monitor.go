@@ -54,6 +54,7 @@ type Parts struct {
 	Keepers    *keeper.Host
 	Quarantine *quarantine.Quarantine
 	Twins      *peers.Twins
+	Peers      *peers.Client
 }
 
 // Monitor watches one host.
@@ -79,6 +80,7 @@ func (l *Monitor) Begin() {
 		return
 	}
 	l.p.Tasks.Begin(l.watchNetworks)
+	l.p.Tasks.Begin(l.testPeers)
 	if !l.p.Config.Predict.Off {
 		l.p.Tasks.Begin(l.watchMemory)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -300,6 +301,8 @@ func (host HostInfo) CutOff(a pact.Assignment) (all []health.Reason) {
 				Code: health.NetworkLost, Host: host.Name, Text: fmt.Sprintf("%s has lost the guest's network %s (%s: %s)", host.Name, n.Network(), i.Bridge, i.Reason),
 				Remedy: "repair the cable, NIC or switch",
 			})
+		} else if r, peer := i.Obstacle(a.Primary.Host); r.Fails() {
+			all = append(all, health.Reason{Code: health.VLANMissing, Text: r.Text(n.Network(), host.Name, peer), Remedy: diagnosis.ReachRemedy})
 		}
 	}
 	for _, c := range host.Cards[a.Guest] {

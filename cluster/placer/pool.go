@@ -117,7 +117,7 @@ func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
 		v.copies[guest] = append(v.copies[guest], placement.Copy{Host: at, Bytes: int64(min(bytes, 1<<50))})
 	}
 	for _, n := range info.Networks {
-		if n.State == fencing.Lost {
+		if n.State == fencing.Lost || n.LosesFrames() {
 			v.cut = append(v.cut, at)
 			break
 		}

@@ -41,6 +41,7 @@ type bridges struct {
 	cfg    *config.Config
 	clock  fencing.Clock
 	probes map[segment]*uplink.Probe
+	paths  map[string]uplink.Path // of the networks that led out of the host at the last look
 
 	mu  sync.Mutex // never held while the kernel is asked
 	are *diagnosis.Networks
@@ -53,20 +54,24 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 	segments := make([]segment, len(names))
 	kept := map[segment]bool{}
 	members := sync.OnceValues(netlink.BridgeVlanList)
+	b.paths = map[string]uplink.Path{}
 	var errs []error
 	for i, name := range names {
 		var nic pact.NetSpec
 		errs = append(errs, nic.MoveTo(name))
 		found[i] = uplink.Find(links, b.cfg.Bridge(nic.Bridge))
 		sights[i] = diagnosis.NetworkSight{Bridge: b.cfg.Bridge(nic.Bridge), Cabled: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].Cut(), found[i].Waits(states)), Sure: true}
-		if sights[i].Reason == "" && nic.VLAN != 0 {
+		if sights[i].Reason == "" {
 			var vlans map[int32][]*nl.BridgeVlanInfo
 			var err error
 			if uplink.FiltersVLANs(found[i].Link) {
 				vlans, err = members()
 			}
-			if errs = append(errs, err); err == nil {
+			if errs = append(errs, err); err == nil && nic.VLAN != 0 {
 				sights[i].Reason = found[i].BlocksVLAN(links, vlans, nic.VLAN)
+			}
+			if sights[i].Reason == "" {
+				b.paths[name] = found[i].Path(links, states, vlans, nic.VLAN)
 			}
 		}
 		if sights[i].Reason == "" {

@@ -22,6 +22,9 @@ import (
 
 // Networks watches the networks of guests, and their cards.
 type Networks struct {
+	// Peers tests the networks that Look has found working. Its rounds need a goroutine of their own.
+	Peers *PeerTest
+
 	cfg     *config.Config
 	log     *zap.Logger
 	records *records.Recorder
@@ -37,7 +40,7 @@ type Networks struct {
 func NewNetworks(cfg *config.Config, log *zap.Logger, events *records.Recorder) *Networks {
 	patience := cfg.Network.Patience.D()
 	return &Networks{
-		cfg: cfg, log: log, records: events,
+		Peers: newPeerTest(), cfg: cfg, log: log, records: events,
 		bridges: bridges{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewNetworks(patience), probes: map[segment]*uplink.Probe{}},
 		taps:    guestTaps{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewCards(patience), held: map[string]held{}, seen: map[string]guestTap{}},
 	}
@@ -61,6 +64,7 @@ func (w *Networks) Look(guests []pact.Assignment, runs map[string]bool, elsewher
 			back, err2 = w.lookAtBridges(links, states, guests, elsewhere)
 			err = errors.Join(err, err2)
 		}
+		w.Peers.networks.Store(new(w.testable(guests)))
 		failedOver := w.bonds.update(links)
 		for _, a := range guests {
 			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool { return failedOver || slices.Contains(back, n.Network()) }) {
@@ -107,9 +111,34 @@ func (w *Networks) lookAtBridges(links links, states states, guests []pact.Assig
 	return back, err
 }
 
+// testable returns the networks for the peer test. One that is down on this host has an alarm already.
+func (w *Networks) testable(guests []pact.Assignment) map[string]testedNetwork {
+	all, local := map[string]testedNetwork{}, w.bridges.info()
+	for _, a := range guests {
+		for _, nic := range a.Spec.Connected() {
+			name := nic.Network()
+			path := w.bridges.paths[name]
+			if path.MAC == nil || local[name].State == fencing.Lost || slices.Contains(w.cfg.Network.SkipPeerTest, name) {
+				continue
+			}
+			for _, host := range a.Spec.Hosts {
+				if peers := all[name].peers; host != w.cfg.Name && !slices.Contains(peers, host) {
+					all[name] = testedNetwork{path, nic.VLAN == 0, append(peers, host)}
+				}
+			}
+		}
+	}
+	return all
+}
+
 // Info returns the networks, by the guests' names for them, and the cards that have a problem, by guest.
 func (w *Networks) Info() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
-	return w.bridges.info(), w.taps.info()
+	networks, results := w.bridges.info(), w.Peers.Results()
+	for name, n := range networks {
+		n.Peers = results[name]
+		networks[name] = n
+	}
+	return networks, w.taps.info()
 }
 
 // Close removes this watch's own ports from bridges, and releases the guests' taps.

@@ -25,6 +25,8 @@ type Network struct {
 	Told bool `json:"told,omitempty"`
 	// Warning is a problem that most guests don't notice.
 	Warning string `json:"warning,omitempty"`
+	// Peers has the results of the test frames, by host. It omits those that are unknown.
+	Peers map[string]Reach `json:"peers,omitempty"`
 }
 
 // NetworkSight is the result of one look at a network of guests.

@@ -119,6 +119,9 @@ type Move struct {
 // Judge compares a guest's host with that of its replica. The guest should stay if Why is empty.
 func Judge(a pact.Assignment, here, there Condition) Move {
 	from, to := here.of(a.Guest), there.of(a.Guest)
+	if losesVLAN(a, from, to) {
+		return Move{Guest: a}
+	}
 	why, full := betterOff(a.Spec.Connected(), from, to), roomier(a, from, to)
 	if cutOff := why != "" && why != from.Emptied && why != from.Failing; cutOff {
 		return Move{a, why, true}
@@ -192,5 +195,16 @@ func faster(a pact.Assignment, here, there Condition) string {
 func losesNetwork(a pact.Assignment, here, there Condition) bool {
 	return slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool {
 		return rank(there.Networks[n.Network()].State) < rank(here.Networks[n.Network()].State)
+	})
+}
+
+// losesVLAN reports that test frames speak against a move, in a network that may still work here. It takes either host's word, because a
+// daemon that has just started knows nothing.
+func losesVLAN(a pact.Assignment, here, there Condition) bool {
+	return slices.ContainsFunc(a.Spec.Connected(), func(n pact.NetSpec) bool {
+		own := here.Networks[n.Network()]
+		theirs, _ := there.Networks[n.Network()].Obstacle(a.Primary.Host)
+		r := own.Peers[a.Replica.Host]
+		return own.State != fencing.Lost && (theirs.Fails() || r == Separated || r == MissingThere)
 	})
 }

@@ -76,6 +76,7 @@ const (
 	ReplicaEnded = "replica-ended"  // the process that holds the copy does not live
 	HostEnds     = "host-ends"      // a host is being shut down
 	NetworkLost  = "network-lost"   // the replica's host has lost a network of the guest
+	VLANMissing  = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
 	CardSilent   = "card-silent"    // on the replica's host a network card of the guest reaches nobody
 	NoRoom       = "no-room"        // the replica's disks have no room for what the guest has written
 	ReplicaLag   = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged

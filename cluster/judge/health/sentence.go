@@ -124,6 +124,9 @@ func (f *Facts) detail(h Health) string {
 	for _, r := range h.Reported().Reasons {
 		add(r.text(false))
 	}
+	if h.Unreachable != nil {
+		add("the guest is unreachable: " + h.Unreachable.text(false))
+	}
 	add(h.doing)
 	if h.Restart != nil {
 		add(h.Restart.text(false))

@@ -5,7 +5,7 @@ func (f *Facts) unreachable() *Reason {
 		return nil
 	}
 	for _, r := range f.Hosts[f.Guest.Primary.Host].Hindrances {
-		if r.Code == NetworkLost {
+		if r.Code == NetworkLost || r.Code == VLANMissing {
 			return &r
 		}
 	}

@@ -83,6 +83,13 @@ func (g *GuestFacts) down() bool {
 	return health.IsDown(g.Health.State) && g.Guest.Desired == pact.DesiredRunning
 }
 
+// lacksOnlyNetwork says that a failover or host shutdown would move the guest, to a host that may lack one of its networks.
+func (g *GuestFacts) lacksOnlyNetwork() bool {
+	return g.Health.State == health.Unprotected && len(g.Health.Reasons) > 0 && !slices.ContainsFunc(g.Health.Reasons, func(r health.Reason) bool {
+		return r.Code != health.VLANMissing && r.Code != health.NetworkLost && r.Code != health.CardSilent
+	})
+}
+
 // waits says that nobody runs the guest yet, or any more, and that a host is to start it.
 func (g *GuestFacts) waits() bool { return g.down() || g.Health.State == health.Starting }
 
@@ -254,6 +261,8 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 		o.Sentence = "It is down."
 	case g.Health.State == health.Starting, g.Guest.Primary.Host == "":
 		o.Sentence = "It has not started yet."
+	case g.lacksOnlyNetwork():
+		o.Sentence = fmt.Sprintf("It fails over to %s if %s is lost, but may be unreachable there.", g.Guest.Replica.Host, g.Guest.Primary.Host)
 	case IsAlone(&g.Guest):
 		o.Sentence = fmt.Sprintf("Its only host is %s.", strings.Join(g.Guest.Spec.Hosts, ""))
 	default:
@@ -370,6 +379,10 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 					largest = g
 				}
 			}
+		case g.lacksOnlyNetwork():
+			r := g.Health.Reasons[0]
+			r.Text = fmt.Sprintf("guest %s would move to %s, and may be unreachable there: %s", a.Guest, a.Replica.Host, r.Text)
+			h.Reasons = append(h.Reasons, health.Reason{Code: GuestStays, Host: m.Name, Text: r.Text, Remedy: r.Remedy})
 		case IsAlone(&a):
 			h.Reasons = append(h.Reasons, health.Reason{
 				Code: GuestAlone, Host: m.Name, Text: fmt.Sprintf("guest %s runs there and has no second host: it would stop", a.Guest), Remedy: "stop it first, or give it a second host",

@@ -22,6 +22,7 @@ var explain = map[string][]string{
 	health.HostEnds:     {alarms.HostEnds},
 	health.HostFenced:   {alarms.HostKeptOut},
 	health.NetworkLost:  {alarms.NetLost},
+	health.VLANMissing:  {alarms.VLANMissing},
 	health.CardSilent:   {alarms.NetLost},
 	health.NoCopy:       {alarms.HostMaintained, alarms.HostKeptOut},
 	health.NoRoom:       {alarms.StateRoomShort, alarms.RoomShort},
