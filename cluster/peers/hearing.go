@@ -196,7 +196,7 @@ func (h *hearing) hosts(a pact.Assignment, voters []string, since time.Time) map
 		if w := h.of(a.Guest, name); !w.asked.Before(since) {
 			all[name] = health.Host{
 				Note: w.info.Notes[a.Guest], NoteSince: w.info.NotesSince[a.Guest], Forced: w.info.Forced[a.Guest], Older: w.asked.Before(h.changes[a.Guest].at),
-				Hindrances: hindrances(a, w.info), Ends: w.info.Ending, Processes: w.processes[a.Guest], Inconsistent: w.info.Inconsistent[a.Guest],
+				Hindrances: hindrances(a, w.info.SeenFrom(h.of(a.Guest, a.Primary.Host).info, a)), Ends: w.info.Ending, Processes: w.processes[a.Guest], Inconsistent: w.info.Inconsistent[a.Guest],
 			}
 		} else if !h.last[name].Before(since) {
 			all[name] = health.Host{Older: true} // it has told of other guests
@@ -291,6 +291,19 @@ func hindrances(a pact.Assignment, host HostInfo) (all []health.Reason) {
 		all = append(all, health.Reason{Code: health.HostEnds, Host: host.Name, Text: host.Name + " is shutting down", Remedy: "switch it on again"})
 	}
 	return append(all, host.CutOff(a)...)
+}
+
+// SeenFrom adds the failed tests of a guest's networks that only its primary's host knows of, as after a restart of this host's daemon.
+func (host HostInfo) SeenFrom(primary HostInfo, a pact.Assignment) HostInfo {
+	for _, nic := range a.Spec.Connected() {
+		name := nic.Network()
+		if n, r := host.Networks[name], primary.Networks[name].Peers[host.Name]; r.Fails() && n.Peers[primary.Name] == "" {
+			n.Peers = map[string]diagnosis.Reach{primary.Name: r.Reversed()}
+			host.Networks = maps.Collect(maps.All(host.Networks)) // a copy that is not nil
+			host.Networks[name] = n
+		}
+	}
+	return host
 }
 
 // CutOff says by which of its networks a guest would reach nobody on the host.

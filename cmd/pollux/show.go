@@ -64,7 +64,7 @@ func showGuest(w io.Writer, s *shownGuest) {
 	fmt.Fprintln(w, strings.TrimSpace(line))
 	showLabels(w, g.Tags, s.note)
 	showDiskJobs(w, g.DiskJobs)
-	reasons(w, "preventing failover", s.Readiness.Reasons)
+	reasons(w, "preventing protection", s.Readiness.Reasons)
 	reasons(w, "other problems", s.Readiness.Cautions)
 	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
 		fmt.Fprintln(w, "pending hot plug:", plain.Text(strings.Join(plugs, ", ")))

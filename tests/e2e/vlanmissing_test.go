@@ -61,6 +61,9 @@ func TestMissingVLAN(t *testing.T) {
 	s.await("the guest had failed over, and was reported as unreachable", func(g *console.Guest) bool {
 		return g.Primary == bad && g.State == health.Protected && strings.Contains(g.Detail, "unreachable")
 	})
+	if _, err := w.Command(t.Context(), "", "status", "--check"); err == nil {
+		t.Error("the check passes")
+	}
 	s.must("", "switchover")
 	nft("delete table bridge switch")
 	s.await("the alarm had cleared", func(g *console.Guest) bool {

@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -194,6 +195,12 @@ func (e *Evacuation) Bars(ctx context.Context, a pact.Assignment, purpose judge.
 // Place is what is known of a host as the place of a guest, by the host's own word too.
 func (e *Evacuation) Place(ctx context.Context, a pact.Assignment, host string) judge.Place {
 	says, err := e.ask(ctx, host)
+	untested := func(n pact.NetSpec) bool { return says.Networks[n.Network()].Peers[a.Primary.Host] == "" }
+	if err == nil && a.Runs() && slices.ContainsFunc(a.Spec.Connected(), untested) {
+		if primary, err := e.p.Ask(ctx, a.Primary.Host); err == nil {
+			says = says.SeenFrom(primary, a)
+		}
+	}
 	return e.place(a, host, says, err)
 }
 

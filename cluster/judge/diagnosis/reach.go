@@ -31,6 +31,17 @@ const (
 // Fails reports that the test frames are lost.
 func (r Reach) Fails() bool { return r == Separated || r == MissingHere || r == MissingThere }
 
+// Reversed is the same result from the peer's side.
+func (r Reach) Reversed() Reach {
+	switch r {
+	case MissingHere:
+		return MissingThere
+	case MissingThere:
+		return MissingHere
+	}
+	return r
+}
+
 // ReachRemedy is the advice for a result that fails.
 const ReachRemedy = "allow the VLAN on the hosts' switch ports, and between their switches"
 

@@ -148,7 +148,7 @@ func (f *Facts) atRisk(losses []Loss) []string {
 	}
 	all := []string{}
 	for i := range f.Guests {
-		if g := &f.Guests[i]; lost[g.Guest.Guest] || IsAtRisk(&g.Guest, g.Health.Reported().State) {
+		if g := &f.Guests[i]; lost[g.Guest.Guest] || IsAtRisk(&g.Guest, g.Health.Reported().State) || Counts(&g.Guest) && g.Health.Unreachable != nil {
 			all = append(all, g.Guest.Guest)
 		}
 	}
@@ -438,7 +438,7 @@ func (g *GuestFacts) atShutdown(of int) string {
 
 // sentence is the most important thing: what does not run, what the next loss would take, else that all is well.
 func (f *Facts) sentence(c Cluster) string {
-	var down, unknown, starting, alone, lossy, degraded, runs []string
+	var down, unreachable, unknown, starting, alone, lossy, degraded, runs []string
 	var mirrored []*pact.Assignment
 	risk := map[string]bool{}
 	for _, name := range c.AtRisk {
@@ -453,6 +453,8 @@ func (f *Facts) sentence(c Cluster) string {
 			unknown = append(unknown, name)
 		case g.down(), g.Health.Crash != nil:
 			down = append(down, name)
+		case g.Health.Unreachable != nil:
+			unreachable = append(unreachable, name)
 		case g.Health.State == health.Starting:
 			starting = append(starting, name)
 		default:
@@ -474,6 +476,8 @@ func (f *Facts) sentence(c Cluster) string {
 		return "There are no guests yet."
 	case len(down) > 0:
 		return fmt.Sprintf("%s %s down.", count(len(down), down[0]), one(len(down), "is", "are"))
+	case len(unreachable) > 0:
+		return fmt.Sprintf("%s %s lost a network.", count(len(unreachable), unreachable[0]), one(len(unreachable), "has", "have"))
 	case len(unknown) > 0:
 		return fmt.Sprintf("Whether %s %s is unknown to this member: no quorum.", lower(count(len(unknown), unknown[0])), one(len(unknown), "runs", "run"))
 	case len(starting) > 0:
