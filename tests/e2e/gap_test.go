@@ -110,9 +110,9 @@ func TestRequestsDuringFailover(t *testing.T) {
 	powerCut("in lockstep after a switchover")
 }
 
-// captures reports whether a host has packet sockets.
+// captures reports whether a host has packet sockets for all protocols, besides the one that receives test frames.
 func captures(t *testing.T, host *demo.Node) bool {
 	sockets, err := host.Exec(t.Context(), "", "cat", "/proc/net/packet")
 	uplinktest.Must(t, err)
-	return strings.Contains(strings.TrimSpace(sockets), "\n")
+	return strings.Count(sockets, " 0003 ") > 1
 }
