@@ -77,6 +77,9 @@ const (
 	SiteCopy Kind = "site-copy"
 	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, answer_seconds or reason, and what has come of its comparison.
 	Drill Kind = "drill"
+
+	// A part of an incident, named by "incident": an unplanned change of roles, a recovery, an unreachable host, or a host's measurements.
+	Incident Kind = "incident"
 )
 
 // Kinds are all of them.
@@ -91,6 +94,7 @@ func Kinds() []Kind {
 		SiteCopy, BackupPlan,
 		LogSeal,
 		Drill,
+		Incident,
 	}
 }
 

@@ -53,7 +53,7 @@ func (k Kind) counted() bool {
 		return false
 	case LogSeal:
 		return false
-	case Evidence: // its numbers are what it is for
+	case Evidence, Incident: // their numbers are what they are for
 		return false
 	}
 	return true

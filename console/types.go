@@ -83,6 +83,9 @@ func Errorf(code Code, format string, a ...any) *Error {
 type ClusterStatus struct {
 	// Sentence is the most important thing, in one sentence: that of the answer to GET /api/v1/readiness.
 	Sentence string `json:"sentence,omitempty"`
+	// Incidents are the most important ones that nobody has acknowledged, and MoreIncidents counts the others.
+	Incidents     []Incident `json:"incidents,omitempty"`
+	MoreIncidents int        `json:"more_incidents,omitempty"`
 
 	Host    string `json:"host"` // whose daemon answers
 	Role    string `json:"role"` // "host" or "witness"

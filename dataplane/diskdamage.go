@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
@@ -34,7 +35,7 @@ func (p *process) diskDamaged(index int, damage cbt.Damage, repaired bool) {
 		return
 	}
 	reason := fmt.Sprintf("the block at offset %d of %s was bad", damage.Offset, p.describeDamage(index, damage).DiskName())
-	detail["reason"] = reason
+	detail["reason"], detail[incident.Key] = reason, incident.MarkDiskRepair
 	p.events.Note(audit.Heal, detail)
 	p.mu.Lock()
 	disks := p.disks

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
@@ -108,7 +109,7 @@ func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 	d.log.Warn("a range of a disk that can't be read has come from the replica", zap.Int("disk", d.index), zap.Int64("offset", off), zap.Int("bytes", len(p)),
 		zap.Duration("took", took), zap.NamedError("cause", cause), zap.NamedError("written_back", back))
 	d.tell(audit.Fault, detail(map[string]any{"reason": cause.Error()}))
-	heal := detail(map[string]any{"us": took.Microseconds()})
+	heal := detail(map[string]any{"us": took.Microseconds(), incident.Key: incident.MarkDiskRepair})
 	if back != nil {
 		heal["reason"] = "the guest has the data, but it can't be written back to the disk: " + back.Error()
 	}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
@@ -110,7 +111,7 @@ func (p *process) crashLoaded() {
 	p.life.crashed.Store(true)
 	go func() {
 		if p.roles.Engine() != nil { // in lockstep the second copy crashes too
-			p.events.Note(audit.GuestCrash, map[string]any{"reason": "blue screen or kdump"})
+			p.events.Note(audit.GuestCrash, map[string]any{"reason": "blue screen or kdump", incident.Key: incident.MarkCrash})
 			p.recordCrash("blue screen or kdump")
 		}
 	}()
@@ -147,7 +148,7 @@ func (p *process) power(ev platform.PowerEvent) {
 		p.stopGuest(why)
 	case pact.PanicKeep:
 		p.life.begin(ev)
-		p.events.Note(audit.GuestKept, map[string]any{"event": ev.String(), "reason": why})
+		p.events.Note(audit.GuestKept, map[string]any{"event": ev.String(), "reason": why, incident.Key: incident.MarkCrash})
 		p.change("")
 		p.recordCrash(why)
 	default:
@@ -166,8 +167,17 @@ func (p *process) onPanic() pact.PanicPolicy {
 	return a.Spec.OnPanic
 }
 
+// powerDetail is the detail of a stop or reset. After a crash it belongs to an incident.
+func powerDetail(why string) map[string]any {
+	detail := map[string]any{"reason": why}
+	if why == link.StopPanic || why == link.StopWatchdog || why == link.StopCrash {
+		detail[incident.Key] = incident.MarkCrash
+	}
+	return detail
+}
+
 func (p *process) stopGuest(why string) {
-	p.events.Note(audit.GuestStop, map[string]any{"reason": why})
+	p.events.Note(audit.GuestStop, powerDetail(why))
 	p.life.mu.Lock()
 	p.life.off = why
 	p.life.mu.Unlock()
@@ -179,7 +189,7 @@ func (p *process) stopGuest(why string) {
 
 // reset has the guest boot again, after a pause.
 func (p *process) reset(turn uint64, why string, pause time.Duration) {
-	detail := map[string]any{"reason": why}
+	detail := powerDetail(why)
 	if pause > 0 {
 		detail["waits_seconds"] = pause.Seconds()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/host/agent"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -284,7 +285,7 @@ func (p *process) wait(ctx context.Context) int {
 	}
 	// Nobody ends a data-plane process by SIGTERM as a matter of routine. What still runs here stops (shutDown has seen to a
 	// guest without a replica), its stream closes, and a replica that is entitled takes over.
-	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM"})
+	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM", incident.Key: incident.MarkExit, "process": p.cfg.Party.String()})
 	p.roles.Side().Step(core.Failed{Err: "terminated by a signal"})
 	return <-p.exit
 }

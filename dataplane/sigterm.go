@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
@@ -39,7 +40,10 @@ func (p *process) shutDown(again <-chan os.Signal) {
 		case !isOff && now.Sub(pressed) >= termPress:
 			if pressed.IsZero() {
 				p.log.Info("SIGTERM: the guest shuts down", zap.Duration("pressed_again_every", termPress))
-				p.events.Note(audit.Operator, map[string]any{"order": "SIGTERM", "what": "nobody could go on with the guest, so it shuts down"})
+				p.events.Note(audit.Operator, map[string]any{
+					"order": "SIGTERM", "what": "nobody could go on with the guest, so it shuts down",
+					incident.Key: incident.MarkShutdown, "process": a.Primary.String(),
+				})
 			}
 			pressed = now
 			p.life.terminated.Store(true)

@@ -111,6 +111,14 @@ var kinds = map[audit.Kind]func(*event) string{
 		"taken-over":     "{guest} failed over from the site {site}[, and lost its changes since {lost_since}]",
 		"not-taken-over": "{guest} could not fail over from the site {site}[: {error:text}]",
 	}),
+	audit.Incident: by("incident", map[string]string{
+		"":             "{member} recorded a part of an incident[ about {guest}]",
+		"change":       "{member} recorded an unplanned change of {guest}[: {effect} on {to}][, after a fault of {process:host}][ ({reason:text})]",
+		"recovered":    "{member} recorded that {guest} has recovered from an incident",
+		"unreachable":  "{member} recorded that {target} stopped responding during an incident",
+		"shutdown":     "{member} ends the process of {guest} for a planned shutdown",
+		"measurements": "{member} saved its recent measurements",
+	}),
 	audit.Drill: form("a drill of {guest} on {member} ended: {outcome}[: {reason:text}][; {text:text}]"),
 	Damaged:     form("a line[ of the log of {member}] is not shown[: {reason:text}]"),
 }

@@ -52,6 +52,9 @@ type Alarm struct {
 	seen time.Time
 }
 
+// Incident is the code of an incident in the messages to receivers. It is never among the cluster's alarms.
+const Incident = "incident"
+
 // Acknowledgement says that somebody sees to an alarm.
 type Acknowledgement struct {
 	By   string    `json:"by"`

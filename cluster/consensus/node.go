@@ -488,6 +488,12 @@ func (n *Node) Status() Status {
 // IsLeader says that this node believes to be the leader.
 func (n *Node) IsLeader() bool { return n.raft.State() == raft.Leader }
 
+// HasLeader reports that this member is in contact with a leader, or leads.
+func (n *Node) HasLeader() bool {
+	_, leader := n.raft.LeaderWithID()
+	return leader != ""
+}
+
 func poke(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -29,6 +29,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/members"
 	"github.com/pollux-ha/pollux/cluster/members/credentials"
 	"github.com/pollux-ha/pollux/cluster/monitor"
+	"github.com/pollux-ha/pollux/cluster/monitor/blackbox"
 	"github.com/pollux-ha/pollux/cluster/monitor/preflight"
 	"github.com/pollux-ha/pollux/cluster/monitor/selfcheck"
 	"github.com/pollux-ha/pollux/cluster/net/contacts"
@@ -103,6 +104,7 @@ type Daemon struct {
 	roster chan struct{} // the members, or their certificates, have changed
 
 	records   *records.Recorder
+	blackBox  *blackbox.Recorder
 	events    *audit.History
 	history   *history.History // of all members
 	operators *operators.Log   // what operators have ordered
@@ -146,6 +148,7 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 	}
 	d.series = d.newRecorder()
 	d.events = audit.OpenHistory(cfg.EventLog())
+	d.blackBox = d.newBlackBox()
 	d.memory.Look() // what was before does not count
 	if d.isHost() {
 		d.dog = power.NewWatchdog(cfg, log, d.records)
@@ -335,6 +338,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.tasks.Begin(func() { d.availability.Watch(d.ctx) })
 	d.tasks.Begin(func() { d.notary.Run(d.ctx) })
 	d.beginLoad()
+	d.beginBlackBox()
 	d.tasks.Begin(d.endFencings)
 	planned := []scheduler.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
 	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
@@ -523,6 +527,9 @@ func (d *Daemon) memberChanged(m gossip.Member) {
 	d.log.Info("member", zap.String("name", m.Name), zap.String("state", string(m.State)), zap.String("address", m.Address))
 	d.records.Note(audit.Membership, "", 0, map[string]any{"member": m.Name, "state": string(m.State), "role": m.Meta.Role, "version": m.Meta.Version})
 	d.client.Forget(m.Name)
+	if m.State == gossip.Gone {
+		d.blackBox.Gone(m.Name)
+	}
 	if d.up.Load() {
 		d.keepers.Nudge()
 	}

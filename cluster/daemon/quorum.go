@@ -24,14 +24,17 @@ func (d *Daemon) seated(name string, role pki.Role, votes, lost bool) {
 	d.records.Note(audit.Membership, "", 0, map[string]any{"member": name, "role": string(role), "state": state})
 }
 
-// recordAssignments begins a witness's record of who may run each guest, and returns what takes the decisions. A host keeps none.
+// recordAssignments begins a witness's record of who may run each guest, and returns what takes the decisions. A host records only incidents.
 func (d *Daemon) recordAssignments() func(consensus.Decision) {
 	if d.isHost() {
-		return nil
+		return d.blackBox.Decided
 	}
 	r := records.NewAssignments(d.cluster.ID, d.log)
 	d.tasks.Begin(func() { r.Run(d.ctx, d.audit, d.events) })
-	return r.Take
+	return func(decision consensus.Decision) {
+		r.Take(decision)
+		d.blackBox.Decided(decision)
+	}
 }
 
 // GivenUp tells that the cluster goes on without this machine, by an operator's order. The daemon has nothing to do any more. The error wraps

@@ -145,6 +145,7 @@ func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Cond
 		request.Why, _ = work.Words()
 		request.Unstoppable = r.Host + " is in maintenance; ending that cancels the switchover"
 	}
+	request.Fault = kind == audit.Fault
 	if err := r.Events.Record(ctx, audit.Event{Kind: kind, Guest: a.Guest, Term: uint64(a.Term), Actor: "daemon", Detail: detail}); err != nil {
 		return fmt.Errorf("the event log can't be written: %w", err)
 	}

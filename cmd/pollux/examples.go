@@ -6,6 +6,10 @@ var examples = map[string][]string{
 	"backup policy remove": {"pollux backup policy remove clinical --dry-run"},
 	"backup policy set":    {`pollux backup policy set default --all --to /backup/pollux --when "daily 02:00" --keep-monthly 12`},
 
+	"incident acknowledge": {`pollux incident acknowledge 7c1e --note "power supply replaced"`},
+	"incident list":        {"pollux incident list --unacknowledged"},
+	"incident show":        {"pollux incident show 7c1e"},
+
 	"alarm acknowledge": {`pollux alarm acknowledge 3f9a --note "replacing the disk, ticket 4711"`},
 	"alarm list":        {"pollux alarm list --by-cause"},
 	"alert add collector": {

@@ -12,6 +12,7 @@ import (
 var aliases = map[string][]string{
 	"guest list": {"ls"}, "guest delete": {"rm", "remove"}, "guest stop": {"shutdown"}, "guest switchover": {"migrate", "move"},
 	"host list": {"ls"}, "backup list": {"ls"}, "guest snapshot list": {"ls"}, "guest snapshot delete": {"rm"},
+	"incident list": {"ls"}, "incident acknowledge": {"ack"},
 	"user list": {"ls"}, "user remove": {"rm", "delete"}, "alarm list": {"ls"}, "alarm acknowledge": {"ack"}, "alert list": {"ls"}, "alert remove": {"rm"},
 	"user add": {"create"}, "host maintenance on": {"enter", "enable"}, "host maintenance off": {"exit", "disable"},
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage/report"
 	"github.com/pollux-ha/pollux/cluster/peers/availability"
+	"github.com/pollux-ha/pollux/cluster/seal/archive"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
@@ -62,10 +63,13 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			ctx, cancel := ask(cmd)
 			defer cancel()
 			var guests []console.Coverage
+			var verified *archive.Report
 			var err error
 			switch {
 			case dir != "":
-				guests, now, err = archivedCoverage(cmd, dir, &trust, month)
+				if verified, err = trust.verify(cmd, dir); err == nil {
+					guests, now, err = archivedCoverage(cmd, verified, month)
+				}
 			case trust != (trustOptions{}):
 				err = usagef("--keys, --for and --heads require --archive")
 			default:
@@ -77,6 +81,11 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			r, err := report.New(month, now, guests)
 			if err != nil {
 				return err
+			}
+			if found, err := p.monthIncidents(ctx, verified, r.Month); err != nil { // an earlier version has none
+				r.IncidentWarnings = []string{"they could not be read: " + err.Error()}
+			} else {
+				r.Incidents, r.IncidentWarnings = found.Incidents, found.Warnings
 			}
 			switch out := cmd.OutOrStdout(); form.also {
 			case "csv":
@@ -97,11 +106,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 }
 
 // archivedCoverage is how the guests were in a month by an archive, and when that was made.
-func archivedCoverage(cmd *cobra.Command, dir string, trust *trustOptions, month string) (all []console.Coverage, made time.Time, err error) {
-	r, err := trust.verify(cmd, dir)
-	if err != nil {
-		return nil, made, err
-	}
+func archivedCoverage(cmd *cobra.Command, r *archive.Report, month string) (all []console.Coverage, made time.Time, err error) {
 	if warn(cmd, r.Notes); !r.KeysGiven {
 		warn(cmd, []string{"the archive was verified only with its own keys: supply yours with --keys"})
 	}

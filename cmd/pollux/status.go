@@ -146,6 +146,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 		fmt.Fprintf(w, "cluster %s: %s is joining and has no contact with the other members yet\n", s.Cluster, s.Host)
 		return
 	}
+	statusIncidents(w, s)
 	if s.Sentence != "" { // until level 2: a daemon may have none
 		fmt.Fprintln(w, s.Sentence)
 	}

@@ -121,6 +121,10 @@ func rows(w io.Writer) int {
 
 // watchPage is the status for a screen of some height: what matters most is above, and whatever has no room is counted.
 func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
+	if len(s.Incidents) > 0 {
+		fmt.Fprintf(w, "INCIDENT %s: %s\n", s.Incidents[0].ID, s.Incidents[0].Summary(incidentTime))
+		height--
+	}
 	fmt.Fprintf(w, "%s  %s\n", now, s.Sentence)
 	if s.Apart != "" {
 		fmt.Fprintln(w, "ALARM:", s.Apart)

@@ -37,6 +37,9 @@ var said = []string{
 // commandLines has the arguments of each command that asks the daemon. What a user says in them is tame: here the answers are not.
 var commandLines = map[string]string{
 	"alarm acknowledge":     "ehr",
+	"incident acknowledge":  "ehr",
+	"incident list":         "",
+	"incident show":         "ehr",
 	"alarm list":            "",
 	"alert add collector":   "ehr --server b",
 	"alert add email":       "ehr --to a@b.example --server b",

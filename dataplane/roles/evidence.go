@@ -73,7 +73,14 @@ func (r *Roles) account(a lockstep.Account) {
 	if a.Outcome == primary.Stopped {
 		return
 	}
-	r.cfg.Events.Note(audit.Evidence, evidence.Loser{
+	record := evidence.Loser{
 		Process: r.cfg.Self.String(), Tenure: a.Tenure, Reason: a.Why, Captured: a.Captured, Acked: a.Acked, Released: a.Released, Agreed: a.Agreed, Dropped: a.Dropped,
-	}.Detail())
+	}
+	if a.Outcome == primary.Lost {
+		stall, ago := r.monitor.snapshot().LastStall(r.cfg.Clock())
+		if record.StallMS = new(stall.Milliseconds()); stall > 0 {
+			record.StallEnded = time.Now().Add(-ago).UTC()
+		}
+	}
+	r.cfg.Events.Note(audit.Evidence, record.Detail())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/lockstep"
@@ -69,19 +70,25 @@ func (h *primarySide) Changed() { h.cfg.Changed("") }
 
 // Healed notes a page that can be read again.
 func (h *primarySide) Healed(page int, took time.Duration) {
-	h.cfg.Events.Note(audit.Heal, map[string]any{"what": "memory", "page": page, "us": took.Microseconds()})
+	h.cfg.Events.Note(audit.Heal, map[string]any{"what": "memory", "page": page, "us": took.Microseconds(), incident.Key: incident.MarkMemoryRepair})
 	h.cfg.Changed("")
 }
 
 // ReplicaLost notes what the replica has asked for again.
 func (h *primarySide) ReplicaLost(pages []uint32, differs bool) {
-	h.cfg.Events.Note(audit.Heal, map[string]any{"what": "replica-memory", "pages": pages, "reason": lostBecause(differs)})
-	h.cfg.Changed("")
+	h.replicaRepaired(incident.MarkMemoryRepair, map[string]any{"what": "replica-memory", "pages": pages, "reason": lostBecause(differs)})
 }
 
 // ReplicaDiskLost notes the same of a disk.
 func (h *primarySide) ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool) {
-	h.cfg.Events.Note(audit.Heal, map[string]any{"what": "replica-disk", "disk": disk, "ranges": ranges, "reason": lostBecause(differs)})
+	h.replicaRepaired(incident.MarkDiskRepair, map[string]any{"what": "replica-disk", "disk": disk, "ranges": ranges, "reason": lostBecause(differs)})
+}
+
+func (h *primarySide) replicaRepaired(mark incident.Mark, detail map[string]any) {
+	if a, _ := (*Roles)(h).Applied(); a.Mode == pact.Protected { // otherwise it is a part of the resync
+		detail[incident.Key], detail["target"] = mark, a.Replica.Host
+	}
+	h.cfg.Events.Note(audit.Heal, detail)
 	h.cfg.Changed("")
 }
 

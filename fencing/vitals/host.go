@@ -17,13 +17,14 @@ type Host struct {
 
 	CPU, Disk, Journal Level
 
-	busy         Level
-	storage      StorageSample
-	latency      time.Duration // the mean age of late storage operations
-	jitter       time.Duration // the mean delay of timers
-	sampled      time.Duration
-	stalledUntil time.Duration
-	avoidUntil   time.Duration
+	busy            Level
+	storage         StorageSample
+	latency         time.Duration // the mean age of late storage operations
+	jitter          time.Duration // the mean delay of timers
+	sampled         time.Duration
+	stalledUntil    time.Duration
+	stall, stallEnd time.Duration // see LastStall
+	avoidUntil      time.Duration
 }
 
 // Sample is what a periodic timer finds.
@@ -42,6 +43,8 @@ func (h *Host) Add(s Sample) {
 	if s.Delay+s.Period > h.Silence {
 		h.stalledUntil = s.Now + RecentFor
 	}
+	stall, ago := h.LastStall(s.Now)
+	h.stall, h.stallEnd = stall, s.Now-ago
 	h.sampled, h.storage = s.Now, s.Storage
 	h.jitter += (min(s.Delay, h.Silence) - h.jitter) / 16
 	h.CPU.Add(s.Period+s.Delay.Truncate(s.Period), stalled) // including the ticks that were missed
@@ -55,6 +58,14 @@ func (h *Host) Add(s Sample) {
 	if h.CPU.persists() || h.Disk.persists() || h.Journal.persists() {
 		h.avoidUntil = s.Now + avoidFor
 	}
+}
+
+// LastStall returns the latest stall that could have caused a failover, and how long ago it ended. A shorter one soon after does not replace it.
+func (h Host) LastStall(now time.Duration) (stall, ago time.Duration) {
+	if gap := now - h.sampled; h.sampled != 0 && gap > h.Silence*3/4 && (gap > h.stall || now-h.stallEnd > RecentFor) {
+		return gap, 0
+	}
+	return h.stall, now - h.stallEnd
 }
 
 // Tolerance is how much a measured latency may owe to scheduling.

@@ -92,6 +92,9 @@ type run struct {
 	listener *listener
 	load     *demo.Load
 	report   *Report
+	webhook  webhook
+	// plannedFrom is the term after which the campaign switches over for its last check; 0: it has not.
+	plannedFrom uint64
 }
 
 // Run plays a campaign in this session (testbed.InSession). progress hears of what goes on. The report is there as soon as the
@@ -138,6 +141,10 @@ func (r *run) play(ctx context.Context) error {
 	if err := r.shortenRestartDelay(ctx); err != nil {
 		return fmt.Errorf("set the restart delay: %w", err)
 	}
+	defer r.webhook.server.Close()
+	if err := r.openWebhook(ctx); err != nil {
+		return fmt.Errorf("add the webhook: %w", err)
+	}
 	r.lines = newLines(r.stage.Dial)
 	defer r.lines.close()
 	listening, stop := context.WithCancel(ctx)
@@ -175,7 +182,10 @@ func (r *run) play(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err := r.finish(ctx); err != nil {
+	if err = r.finish(ctx); err == nil && !r.report.failed() {
+		err = r.checkNotifications(ctx)
+	}
+	if err != nil {
 		r.report.Error = err.Error()
 		r.stage.TellAll(ctx, r.options.times(5*time.Second), r.tell)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/tools/trial/history"
 )
@@ -24,6 +25,9 @@ type Report struct {
 	Takeovers   Gaps `json:"takeovers"`
 	Switchovers Gaps `json:"switchovers"`
 	Restarts    Gaps `json:"restarts"`
+
+	// Causes counts the incidents that Pollux reported.
+	Causes map[incident.Cause]int `json:"reported_causes,omitempty"`
 
 	Lockstep *Lockstep `json:"lockstep,omitempty"`
 
@@ -244,6 +248,9 @@ func (r *Report) WriteText(w io.Writer) {
 	}
 	if l := r.Lockstep; l != nil {
 		fmt.Fprintf(w, "%d incidents began in lockstep; just before them %d answers left by agreement, and %d differed\n", l.Incidents, l.Agreed, l.Differences)
+	}
+	for _, c := range slices.Sorted(maps.Keys(r.Causes)) {
+		fmt.Fprintf(w, "%d reported with the cause %s\n", r.Causes[c], c)
 	}
 	fmt.Fprintf(w, "%d requests, %d acknowledged writes, %d keys read again at the end\n", r.Requests, r.Acknowledged, r.KeysReadAgain)
 	fmt.Fprintln(w, r.Violations)

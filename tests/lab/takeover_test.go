@@ -52,7 +52,7 @@ func TestTakeover(t *testing.T) {
 	s.must("b is on again", s.l.Host("b").PowerOn(ctx))
 	s.protected(ctx)
 	s.outlives(ctx, s.l.Host("a"), s.l.Host("b"))
-	s.tells(ctx, s.l.Host("b"), "host a, where guest g ran, was lost, and the guest failed over to host b")
+	s.tells(ctx, s.l.Host("b"), "guest g failed over from host a to host b")
 	s.judge(ctx)
 }
 

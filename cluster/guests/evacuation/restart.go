@@ -27,7 +27,7 @@ func (s *Switchover) restart(a pact.Assignment) error {
 		return err
 	}
 	s.e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": "the guest shuts down to restart on its mirror", "to": a.Replica.Host, "reason": s.reason()})
-	s.keeper.HandOver(keeper.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fit: func() bool {
+	s.keeper.HandOver(keeper.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fault: s.request.Fault, Fit: func() bool {
 		return s.e.Bars(s.e.p.Tasks.Context(), a, s.request.Purpose) == ""
 	}})
 	return s.followShutdown(a)

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/origin"
@@ -147,6 +148,7 @@ func (e *Evacuation) endGuest(k *keeper.Keeper, p *process.Process) {
 	}
 	e.p.Log.Info("the guest shuts down with its host", zap.String("guest", k.Guest), zap.Error(err))
 	e.awaitFollowers(k.Guest)
+	e.notePlannedEnd(p)
 	k.End()
 	fate := "it has shut down"
 	for ended := false; !ended; {
@@ -178,6 +180,7 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a pact.As
 		return a, false
 	}
 	e.p.Log.Warn("a guest's switchover takes too long; its replica takes over", zap.String("guest", guest))
+	e.notePlannedEnd(p)
 	p.Kill()
 	for {
 		if a, _ = e.p.Node.Guest(guest); a.Runs() && a.Primary.Host != e.p.Config.Name {
@@ -193,6 +196,11 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a pact.As
 // heard from the cluster since its start, and what it knows be long past. A process that is about to go on alone must not be ended either.
 func mayTakeOver(a pact.Assignment, p pact.Party, mode string) bool {
 	return a.Desired == pact.DesiredRunning && a.Mode == pact.Protected && a.Primary == p && (health.CanFailOver(mode) || mode == health.Switching)
+}
+
+// notePlannedEnd keeps the failover or start that follows the end of a process from becoming an incident.
+func (e *Evacuation) notePlannedEnd(p *process.Process) {
+	e.p.Records.Note(audit.Incident, p.Guest, 0, incident.Detail{Mark: incident.MarkShutdown, Process: p.Party.String()}.Map())
 }
 
 func (e *Evacuation) fate(guest string, term pact.Term, what string) {

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -49,7 +50,8 @@ type Keeper struct {
 	events chan any
 	done   chan struct{}
 
-	handover atomic.Pointer[Handover] // the last one
+	handover   atomic.Pointer[Handover]   // the last one
+	evacuation atomic.Pointer[evacuation] // the last one
 
 	mu    sync.Mutex
 	procs []*process.Process // living
@@ -341,6 +343,9 @@ func (k *Keeper) ended(p *process.Process) {
 		} else if why := k.host.Memory.Killed(); why != "" && p.Code == process.CodeUnknown {
 			detail["reason"] = why
 			note = "the last process exited: " + why
+		}
+		if detail[incident.Key] = incident.MarkExit; !was.unwanted.IsZero() && time.Since(was.unwanted) > Grace {
+			detail[incident.Key] = incident.MarkHung
 		}
 		k.host.Records.Note(audit.Fault, k.Guest, k.last.Term, detail)
 		k.SetNote(note)

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -232,7 +233,11 @@ func (f *Fencer) command(kind pact.Kind, host, reason string) pact.Command {
 func (f *Fencer) tell(host string, stage hostinfo.FenceStage, l Loser, detail string) {
 	f.reports.note(hostinfo.FenceReport{Host: host, Stage: string(stage), Guest: l.Guest, Time: time.Now(), Detail: detail})
 	f.p.Log.Warn("fencing", zap.String("host", host), zap.String("stage", string(stage)), zap.String("guest", l.Guest), zap.String("detail", detail))
-	f.p.Records.Note(audit.Fence, l.Guest, l.Term, map[string]any{"target": host, "agent": agents(f.p.Config.Hosts[host]), "stage": string(stage), "reason": detail})
+	event := map[string]any{"target": host, "agent": agents(f.p.Config.Hosts[host]), "stage": string(stage), "reason": detail}
+	if stage == hostinfo.FenceOff {
+		event[incident.Key] = incident.MarkFenced
+	}
+	f.p.Records.Note(audit.Fence, l.Guest, l.Term, event)
 }
 
 // EndLeftovers lets hosts in again that an earlier daemon of this host was fencing when it ended. Whether they were powered off is unknown. out

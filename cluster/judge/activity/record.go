@@ -41,7 +41,7 @@ type Record struct {
 }
 
 // At is when it was written.
-func (r *Record) At() time.Time { return r.at }
+func (r Record) At() time.Time { return r.at }
 
 // trifles are orders that nobody looks for among tasks.
 var trifles = map[string]bool{"log in": true, "log out": true, "type on the console": true, "type on the screen": true}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 // Story is the last change of a guest, for people: what happened, what the guest noticed, who decided, what is being done, and what is left to do.
@@ -20,14 +22,15 @@ type Story struct {
 
 // Scene is what a story is made of.
 type Scene struct {
-	Guest    string
-	Primary  string // where it runs now
-	Replica  string
-	Now      health.Health
-	Halted   bool      // it has stopped without an order
-	Events   []Event   // of all members
-	Before   []Stretch // what members saw
-	Location *time.Location
+	Guest     string
+	Primary   string // where it runs now
+	Replica   string
+	Now       health.Health
+	Halted    bool      // it has stopped without an order
+	Events    []Event   // of all members
+	Before    []Stretch // what members saw
+	Incidents []incident.Incident
+	Location  *time.Location
 }
 
 // orderTime is how long after an order its effect may come.
@@ -43,16 +46,41 @@ func Tell(s Scene) Story {
 			last = i
 		}
 	}
+	var of *incident.Incident
 	if last < 0 {
 		out.Sentences = append(out.Sentences, fmt.Sprintf("No reachable member has recorded a change of guest %s.", s.Guest))
 	} else {
 		e := events[last]
 		out.At = e.At
 		order := cause(events[:last], e)
-		out.Sentences = append(out.Sentences, s.happened(events, e), noticed(e), decided(e, order, s.Location))
+		out.Sentences = append(out.Sentences, s.happened(events, e))
+		if of = s.incident(e); of != nil {
+			out.Sentences = append(out.Sentences, of.Explanation)
+		}
+		out.Sentences = append(out.Sentences, noticed(e), decided(e, order, s.Location))
 	}
 	out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == "" }), s.present(events, last)...)
+	if of != nil {
+		out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == noAction }),
+			of.Action, fmt.Sprintf("`pollux incident show %s` has the timeline.", plain.Shell(of.ID)))
+	}
 	return out
+}
+
+const noAction = "No action is needed."
+
+// incident returns the one that an event belongs to, or nil.
+func (s *Scene) incident(e Event) *incident.Incident {
+	for n := range s.Incidents {
+		for _, effect := range s.Incidents[n].Effects {
+			crash := effect.Outcome == incident.Crashed && e.text(incident.Key) == incident.MarkCrash
+			change := effect.Term != 0 && uint64(effect.Term) == e.Term && slices.Contains([]string{takeover, switchover, started, goesSolo}, e.Kind)
+			if effect.Guest == s.Guest && (crash || change) {
+				return &s.Incidents[n]
+			}
+		}
+	}
+	return nil
 }
 
 // cause is the order that has led to an event, or what a host has said before it gave the guest away; nil: there is neither.
@@ -104,10 +132,7 @@ func (s *Scene) happened(all []Event, e Event) string {
 			return fmt.Sprintf("On %s host %s could no longer run guest %s (%s), and the guest failed over to host %s.", when, b.Host, s.Guest, reason(b), e.Host)
 		}
 	}
-	if old := s.ranOn(e.At, e.Host); old != "" {
-		return fmt.Sprintf("On %s host %s, where guest %s ran, was lost, and the guest failed over to host %s.", when, old, s.Guest, e.Host)
-	}
-	return fmt.Sprintf("On %s the host where guest %s ran was lost, and the guest failed over to host %s.", when, s.Guest, e.Host)
+	return fmt.Sprintf("On %s guest %s failed over%s to host %s.", when, s.Guest, s.from(e), e.Host)
 }
 
 func reason(e Event) string {
@@ -175,7 +200,7 @@ func (s *Scene) present(events []Event, last int) []string {
 				since = " since " + e.At.In(s.Location).Format(moment)
 			}
 		}
-		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), "No action is needed."}
+		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), noAction}
 	case health.Mirrored:
 		return []string{fmt.Sprintf("It is mirrored: %s.", s.Now.Detail)}
 	case health.Stopped:

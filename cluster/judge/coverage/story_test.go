@@ -31,7 +31,7 @@ func TestStories(t *testing.T) {
 		"a host is lost": {
 			[]Event{event(5, "a", started), event(100, "b", takeover, "epoch", "7"), event(6, "a", protects, "replica", "b/01")},
 			health.Health{State: health.Solo, Reasons: []health.Reason{{Code: health.HostSilent, Host: "a", Text: "the daemon of a is not responding", Remedy: "switch it on"}}},
-			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and the guest failed over to host b.
+			`On 2026-12-01 01:40:00 UTC guest g failed over from host a to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
 			It runs on host b without protection: the daemon of a is not responding.
@@ -39,7 +39,7 @@ func TestStories(t *testing.T) {
 		},
 		"and comes back": {
 			[]Event{event(100, "b", takeover), event(110, "b", protects, "replica", "a/02")}, protected,
-			`On 2026-12-01 01:40:00 UTC host a, where guest g ran, was lost, and the guest failed over to host b.
+			`On 2026-12-01 01:40:00 UTC guest g failed over from host a to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
 			It is protected since 2026-12-01 01:50:00 UTC: it runs on host b, and host a holds its replica.

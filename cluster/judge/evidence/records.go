@@ -62,6 +62,11 @@ type Loser struct {
 	Dropped  int        `json:"dropped"`  // pieces of output that it held, and never let out
 	// Agreed is the newest epoch of which it let out anything because the replica had sent the same in lockstep; 0: none. Released does not count that.
 	Agreed pact.Epoch `json:"agreed,omitempty"`
+
+	// StallMS is the last time for which it did not run for about the silence timeout or longer; 0: never; nil: it gave the guest away in a switchover,
+	// or did not measure.
+	StallMS    *int64    `json:"stall_ms,omitempty"`
+	StallEnded time.Time `json:"stall_ended,omitzero"`
 }
 
 // Decision is the witness's record of an entry of Raft's log that has changed who may run the guest.

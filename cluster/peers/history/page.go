@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/audit/words"
 	"github.com/pollux-ha/pollux/cluster/judge/evidence"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 )
 
 const (
@@ -32,6 +33,8 @@ type Selection struct {
 	Order string       `json:"order,omitempty"` // an order_id
 	// Evidence, in place of a topic, leaves out what the evidence for Guest has no use for. Version 0.3.0 ignores it.
 	Evidence bool `json:"evidence,omitempty"`
+	// Incidents does the same for incidents. Version 0.4.0 ignores it.
+	Incidents bool `json:"incidents,omitempty"`
 }
 
 // question asks one log for its next page.
@@ -81,9 +84,12 @@ func (s *Selection) sieve() (sieve, error) {
 	case len(topic.Kinds) > 0:
 		v.query.Kinds = topic.Kinds
 	}
-	if known {
+	switch {
+	case known:
 		v.query.Keep, v.query.MayKeep = topic.Has, topic.MayHave
-	} else if s.Evidence {
+	case s.Incidents:
+		v.query.MayKeep = incident.Matters
+	case s.Evidence:
 		v.query.Keep, v.query.MayKeep = func(e audit.Event) bool { return evidence.Matters(s.Guest, &e) }, evidence.MayMatter
 	}
 	return v, nil

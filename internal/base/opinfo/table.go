@@ -5,6 +5,7 @@ package opinfo
 var table = map[string]Info{
 	"accept a member's log":            {Audit{"accept", "accepted", "the changes to a member's log[, {name}]", 0}, true, ""},
 	"accept-site":                      {Audit{"accept", "accepted", "copies from the site {site}", Exception}, true, ""},
+	"acknowledge-incident":             {Audit{"acknowledge", "acknowledged", "an incident[ {id}][ with the note {note}]", 0}, false, ""},
 	"add a receiver of alerts":         {Audit{"add", "added", "an alert receiver[, {name}]", 0}, true, ""},
 	"add a user":                       {Audit{"add", "added", "a user[, {name}][, as {role}]", Users | Exception}, true, ""},
 	"add-encryption-key":               {Audit{"add", "added", "an encryption key[, {key_id}]", Exception}, true, ""},

@@ -94,7 +94,7 @@ func (s *Server) story(r *http.Request) (any, error) {
 		return nil, err
 	}
 	now := time.Now()
-	from := now.AddDate(0, 0, -storyDays)
+	from, refreshed := now.AddDate(0, 0, -storyDays), s.refreshIncidents(r)
 	scene := coverage.Scene{Guest: a.Guest, Events: s.d.Availability().EventsOf(r.Context(), a.Guest, from, storyEvents), Location: now.Location()}
 	if h, err := s.d.Availability().History(r.Context(), from, now, a.Guest); err == nil { // else it tells less
 		scene.Before = h.Of(a.Guest, from, now)
@@ -104,6 +104,7 @@ func (s *Server) story(r *http.Request) (any, error) {
 	if a.Runs() {
 		scene.Primary, scene.Replica = a.Primary.Host, a.Replica.Host
 	}
+	scene.Incidents, _ = s.incidentLog.Incidents(r.Context(), refreshed, askTimeout)
 	told := coverage.Tell(scene)
 	return &told, nil
 }

@@ -178,6 +178,9 @@ var allowed = map[string]string{
 	"POST /api/v1/members/{name}/maintenance-window":   "operator administrator",
 	"DELETE /api/v1/members/{name}/maintenance-window": "operator administrator",
 	"POST /api/v1/guest-orders":                        "operator administrator",
+	"GET /api/v1/incidents":                            "viewer auditor operator administrator",
+	"GET /api/v1/incidents/{id}":                       "viewer auditor operator administrator",
+	"POST /api/v1/incidents/{id}/acknowledge":          "operator administrator",
 	"GET /api/v1/tasks":                                "auditor operator administrator",
 	"POST /api/v1/tasks/{id}/stop":                     "operator administrator",
 }

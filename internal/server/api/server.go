@@ -43,24 +43,26 @@ const (
 
 // Server answers the API.
 type Server struct {
-	overview  *overview.Overview
-	journal   *overview.Journal
-	d         *daemon.Daemon
-	log       *zap.Logger
-	guard     *guard
-	book      *logbook
-	http      *console.Server
-	latest    func(context.Context) (*overview.View, error) // that of overview
-	shared    shared
-	month     month // for how long guests were protected in it
-	mux       *http.ServeMux
-	seal      sessions.Seal // signs as this member
-	attempts  attempts
-	directory *signon.Directory            // nil: there is none
-	provider  *signon.Provider             // nil: there is none
-	pages     atomic.Pointer[http.Handler] // what Mount was given
-	ended     chan struct{}
-	wg        sync.WaitGroup
+	overview *overview.Overview
+	journal  *overview.TaskJournal
+	d        *daemon.Daemon
+	log      *zap.Logger
+	guard    *guard
+	book     *logbook
+	http     *console.Server
+	latest   func(context.Context) (*overview.View, error) // that of overview
+
+	incidentLog incidentSource
+	shared      shared
+	month       month // for how long guests were protected in it
+	mux         *http.ServeMux
+	seal        sessions.Seal // signs as this member
+	attempts    attempts
+	directory   *signon.Directory            // nil: there is none
+	provider    *signon.Provider             // nil: there is none
+	pages       atomic.Pointer[http.Handler] // what Mount was given
+	ended       chan struct{}
+	wg          sync.WaitGroup
 }
 
 func init() { console.RegisterDaemon(Serve) }
@@ -77,8 +79,8 @@ func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 	}
 	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().Fewer, d.Identity().Sign
 	s.overview = overview.New(d, log, s.pageAddresses)
-	s.latest = s.overview.Now
-	s.journal = overview.NewJournal(d.History())
+	s.latest, s.incidentLog = s.overview.Now, s.overview
+	s.journal = overview.NewTaskJournal(d.History())
 	s.overview.Begin()
 	s.serve(l, s.endpoints())
 	s.wg.Go(s.tellLateSessions)

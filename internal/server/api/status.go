@@ -83,11 +83,15 @@ func (s *Server) status(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	refreshed := s.refreshIncidents(r)
 	v, err := s.viewFor(r)
 	if err != nil {
 		return nil, err
 	}
 	status := *v.status // the view may be shared
+	incidents, _ := s.incidentLog.Incidents(r.Context(), refreshed, incidentsBriefWait)
+	leading := leadingIncidents(incidents)
+	status.Incidents, status.MoreIncidents = leading.Incidents, leading.More
 	all := heard(r, v.Alarms)
 	status.Alarms, status.Headlines = sentences(all), sentences(alarms.Fold(all))
 	if err := q.Select(&status); err != nil {

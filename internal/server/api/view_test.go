@@ -74,6 +74,7 @@ func TestPagesShareAView(t *testing.T) {
 	text := sentences([]alarms.Alarm{ended})
 	v := &overview.View{Alarms: []alarms.Alarm{ended}, Readiness: readiness.Cluster{Sentence: "All is well."}}
 	s := &Server{guard: newGuard(nil, func(string, map[string]any) {}), latest: func(context.Context) (*overview.View, error) { return v, nil }}
+	s.incidentLog = fixedIncidents{}
 	s.shared.last = view{v, &console.ClusterStatus{Host: "a", Alarms: text}} // there is no daemon of which anything could be asked
 	s.mux = s.handler(s.endpoints())
 	for _, c := range []struct {

@@ -21,6 +21,11 @@ var seen = map[string]string{
 		activity.Stop: Effect Role
 		activity.Task: By Detail Guest Host ID Member Order State Text Unstoppable What
 		console.Tasks: Warnings
+		console.Incidents: Warnings
+		incident.Effect: Cause Guest Host Outcome
+		incident.Incident: Action Cause Explanation Host ID Impact Loss Pending Title
+		incident.Measurements: Host
+		incident.Step: Text
 		alarms.Acknowledgement: By Note
 		alarms.Alarm: Because Code Guest Host ID Manual Remedy Severity Subject Text
 		alarms.Effect: Code Guests Text
@@ -163,6 +168,8 @@ var seen = map[string]string{
 var looks = map[string]any{
 	"GET /api/v1/receivers":       []console.Receiver{},
 	"GET /api/v1/seals":           console.Seals{},
+	"GET /api/v1/incidents":       console.Incidents{},
+	"GET /api/v1/incidents/{id}":  console.Incident{},
 	"GET /api/v1/tasks":           console.Tasks{},
 	"GET /api/v1/encryption":      console.Encryption{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},

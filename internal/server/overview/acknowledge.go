@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -67,6 +68,7 @@ func (o *Overview) tend(ctx context.Context) {
 		if !o.d.Reports().Oversees() && len(o.seenTo()) == 0 {
 			continue // the overseers tell it since when
 		}
+		o.RefreshIncidents(time.Second) // a status does not wait long for them
 		if _, err := o.Now(ctx); err != nil {
 			continue
 		}

@@ -37,29 +37,31 @@ const (
 
 // Overview looks at the cluster, and has people told.
 type Overview struct {
-	d    *daemon.Daemon
-	log  *zap.Logger
-	desk *desk.Desk
+	d         *daemon.Daemon
+	log       *zap.Logger
+	desk      *desk.Desk
+	incidents *incidentCache
 
 	making sync.Mutex // held while a view is made that others wait for
 	last   *View
 	next   <-chan struct{} // closed: something has changed since the last view was begun
 
+	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
 // New makes an Overview. pages are the addresses of the members' pages, for those who are told of alarms.
 func New(d *daemon.Daemon, log *zap.Logger, pages func() []string) *Overview {
-	o := &Overview{d: d, log: log}
+	o := &Overview{d: d, log: log, incidents: newIncidentCache(d.History())}
+	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.desk = o.newDesk(pages)
 	return o
 }
 
 // Begin has it look at the alarms, and tell receivers of them, until Close.
 func (o *Overview) Begin() {
-	ctx, cancel := context.WithCancel(context.Background())
-	o.cancel = cancel
+	ctx := o.ctx
 	o.wg.Go(func() { o.tellReceivers(ctx) })
 	o.wg.Go(func() { o.tend(ctx) })
 	o.wg.Go(func() { o.sendHeads(ctx) })

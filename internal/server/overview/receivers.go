@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/internal/server/alert/desk"
 )
@@ -21,6 +22,10 @@ func (o *Overview) newDesk(pages func() []string) *desk.Desk {
 		Alive: o.Alive, Overseers: o.overseers,
 		Now:    o.sentence,
 		Leader: func() string { return o.d.Node().Status().Leader },
+		Incidents: func(ctx context.Context) []incident.Incident {
+			all, _ := o.Incidents(ctx, o.RefreshIncidents(time.Second), time.Second)
+			return all
+		},
 		Order: func(ctx context.Context, operator, what string, detail map[string]any) error {
 			return o.d.Operators().Record(ctx, operator, "", what, detail)
 		},

@@ -49,7 +49,9 @@ type status struct {
 	Guests  []guest  `json:"guests"`
 	Apart   string   `json:"apart"`
 
-	WithoutBackupPlan []string `json:"without_backup_plan"`
+	WithoutBackupPlan []string           `json:"without_backup_plan"`
+	Incidents         []console.Incident `json:"incidents"`
+	MoreIncidents     int                `json:"more_incidents"`
 	// Forecast is nil for a pair.
 	Forecast *console.Forecast `json:"forecast"`
 	Quorum   struct {

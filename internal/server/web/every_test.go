@@ -27,6 +27,7 @@ var given = map[string]struct {
 	offered string
 }{
 	"POST /api/v1/alarms/{id}/acknowledge":       {"/alarms/card-a1/acknowledge", nil, "/alarms", `action="/alarms/card-a1/acknowledge"`},
+	"POST /api/v1/incidents/{id}/acknowledge":    {"/incidents/7c1e40a9b3d2/acknowledge", nil, "/", `action="/incidents/7c1e40a9b3d2/acknowledge"`},
 	"DELETE /api/v1/alarms/{id}/acknowledge":     {"/alarms/disk-b/release", nil, "/alarms", `action="/alarms/disk-b/release"`},
 	"POST /api/v1/guests":                        {"/create", url.Values{"name": {"x"}, "memory": {"1"}, "cpus": {"1"}, "disk": {"1"}, "host": {"a"}, "copy": {"b"}}, "/guests", `href="/create"`},
 	"DELETE /api/v1/guests/{name}":               doneTo("reports", "delete", url.Values{"name": {"reports"}}),
@@ -170,7 +171,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
 		site.WithSeals(time.Now())
-		site.WithTasks(time.Now())
+		site.WithTasks(time.Now()).WithIncident(time.Now(), true)
 		site.WithPool()
 		site.WithRestorePoints("reports")
 		site.Set("/encryption", invented.M{"enabled": g.post != "/encryption/enable"})

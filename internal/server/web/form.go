@@ -53,6 +53,7 @@ func forms() []form {
 	return []form{
 		{path: "/alarms/{id}/acknowledge", order: takeAlarm},
 		{path: "/alarms/{id}/release", order: releaseAlarm},
+		{path: "/incidents/{id}/acknowledge", order: acknowledgeIncident},
 		{path: "/hosts/{name}/maintenance", order: takeMaintenance},
 		{path: "/hosts/{name}/window", page: "sheet", order: takeWindow},
 		{path: "/hosts/{name}/window/cancel", order: callOffWindow},

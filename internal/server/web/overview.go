@@ -259,15 +259,18 @@ func lookOverview(v *visit) (*view, error) {
 		}
 		shown[i].Each = nil // the page of alarms has them
 	}
+	incident, otherIncidents := v.leadWithIncident(o)
 	o.Body = struct {
-		Guests      []row
-		More        string
-		Alarms      []notice
-		MoreAlarms  int
-		Machines    []machine
-		Forecast    *console.Forecast
-		WithoutPlan string
-	}{rows, more, shown, left, machines, st.Forecast, plain.Some(st.WithoutBackupPlan, 8)}
+		Incident       *incidentCard
+		OtherIncidents int
+		Guests         []row
+		More           string
+		Alarms         []notice
+		MoreAlarms     int
+		Machines       []machine
+		Forecast       *console.Forecast
+		WithoutPlan    string
+	}{incident, otherIncidents, rows, more, shown, left, machines, st.Forecast, plain.Some(st.WithoutBackupPlan, 8)}
 	return o, nil
 }
 

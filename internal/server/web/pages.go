@@ -7,6 +7,8 @@ func pages() []page {
 		{path: "/wall", name: "wall", look: lookWall},
 		{path: "/search", name: "search", fixed: true, look: lookSearch},
 		{path: "/alarms", name: "alarms", look: lookAlarms},
+		{path: "/incidents", name: "incidents", look: lookIncidents},
+		{path: "/incidents/{id}", name: "incident", look: lookIncident},
 		{path: "/receivers", name: "receivers", look: lookReceivers},
 		{path: "/receivers/{name}", name: "receiver", fixed: true, look: lookReceiver},
 		{path: "/new-receiver/{kind}", name: "receiver", fixed: true, look: lookNewReceiver},

@@ -41,6 +41,10 @@ func lookReports(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
+	incidents, err := past[console.Incidents](v, "/incidents?"+console.IncidentsQuery{Since: r.Month, Until: r.Month.AddDate(0, 1, 0), Limit: console.MaxIncidents}.Encode())
+	if r.Incidents, r.IncidentWarnings = incidents.Incidents, incidents.Warnings; err != nil {
+		r.IncidentWarnings = []string{"they could not be read: " + err.Error()}
+	}
 	o := &view{Heading: r.Headline(), Lead: strings.Join(r.Remarks(), " "), Tone: quiet, Zone: memberZone()}
 	switch {
 	case r.Good():

@@ -149,7 +149,8 @@ func (s *search) pages() ([]thing, error) {
 	}
 	offer(api.CreateGuest, page("New guest", "/create", "create a virtual machine (VM)"), page("Import a guest", "/import", "from another hypervisor"))
 	offer(api.RestoreGuest, page("Restore a guest", "/restore", "from a backup"))
-	things = append(things, page("Encryption", "/encryption", "recovery keys for backups and memory files"))
+	things = append(things, page("Encryption", "/encryption", "recovery keys for backups and memory files"),
+		page("Incidents", "/incidents", "failovers, restarts, crashes and repairs, with their causes"))
 	offer(api.IssueToken, page("Add member", "/join", "join a new host or witness"))
 	var failed error
 	for _, l := range []struct{ path, title, about, one string }{

@@ -44,12 +44,19 @@ func lookWall(v *visit) (*view, error) {
 		counted = append(counted, fmt.Sprintf("%d %s", resting[state], state))
 	}
 	lines := fold(notices)
-	shown := min(len(lines), wallAlarms)
+	shown, now := min(len(lines), wallAlarms), o.Heading
+	incident, otherIncidents := v.leadWithIncident(o)
+	if incident != nil {
+		shown = min(shown, 1) // it needs their space
+	}
 	o.Body = struct {
-		Alarms     []notice
-		MoreAlarms int
-		Tiles      []row
-		Counted    []string
-	}{lines[:shown], len(lines) - shown, rows, counted}
+		Incident       *incidentCard
+		OtherIncidents int
+		Now            string
+		Alarms         []notice
+		MoreAlarms     int
+		Tiles          []row
+		Counted        []string
+	}{incident, otherIncidents, now, lines[:shown], len(lines) - shown, rows, counted}
 	return o, nil
 }

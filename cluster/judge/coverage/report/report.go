@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -23,6 +24,10 @@ type Report struct {
 	Month  time.Time // its begin, in the reader's time zone
 	Now    time.Time
 	Guests []coverage.Coverage
+
+	// Incidents are those of the month, newest first. IncidentWarnings say why some may be missing.
+	Incidents        []incident.Incident
+	IncidentWarnings []string
 }
 
 // New makes a report. now is in the reader's time zone; month is as 2026-12, or empty for the present one.
@@ -309,6 +314,7 @@ func Why(c coverage.Cause) string {
 
 // Table writes the report for a terminal.
 func (r *Report) Table(w io.Writer) {
+	defer r.incidentTable(w)
 	fmt.Fprintf(w, "%s\n%s.\n", r.Title(), plain.Text(r.Headline()))
 	for _, x := range r.Remarks() {
 		fmt.Fprintln(w, plain.Text(x))

@@ -26,6 +26,8 @@ func subject(l Letter) string {
 		return "Pollux: heads of the logs at " + l.From + ", " + l.At.UTC().Format(time.DateOnly)
 	case l.Test:
 		return "Pollux: test alert"
+	case len(l.New) == 0 && len(l.Over) > 0 && l.Over[0].Code == alarms.Incident:
+		word, first = "resolved: ", l.Over[0]
 	case len(l.New) > 0:
 		first = l.New[0]
 		if urgent(l.New) {
@@ -111,7 +113,7 @@ func list(b *strings.Builder, title string, all []alarms.Alarm, l Letter, s aler
 			fmt.Fprintf(b, "%s %s\n", mark, plain.Short(a.Text, subjectMax))
 			continue
 		}
-		fmt.Fprintf(b, "\n%s %s\n", mark, plain.Short(a.Text, textMax))
+		fmt.Fprintf(b, "\n%s %s\n", mark, fullText(a))
 		if !a.Since.IsZero() {
 			fmt.Fprintf(b, "  Since:  %s (%s)\n", s.Show(a.Since), span(l.At.Sub(a.Since)))
 		}
@@ -144,6 +146,10 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 	b.WriteString("CLEARED\n\n")
 	shown := min(len(l.Over), d.full+d.brief)
 	for _, a := range l.Over[:shown] {
+		if a.Code == alarms.Incident {
+			fmt.Fprintf(b, "+ Resolved: %s\n  Action: %s\n", fullText(a), plain.Short(a.Remedy, textMax))
+			continue
+		}
 		since := ""
 		if !a.Since.IsZero() {
 			since = ", since " + s.Show(a.Since)
@@ -156,11 +162,21 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 	b.WriteString("\n")
 }
 
+// fullText gives an incident, which has several sentences, twice the space of an alarm.
+func fullText(a alarms.Alarm) string {
+	if a.Code == alarms.Incident {
+		return plain.Short(a.Text, 2*textMax)
+	}
+	return plain.Short(a.Text, textMax)
+}
+
 // page is where the alarm is seen in a browser.
 func page(a alarms.Alarm, l Letter) string {
 	switch {
 	case len(l.Pages) == 0:
 		return ""
+	case a.Code == alarms.Incident:
+		return l.Pages[0] + "/incidents/" + url.PathEscape(a.ID)
 	case a.Guest != "":
 		return l.Pages[0] + "/guests/" + url.PathEscape(a.Guest)
 	case a.Host != "":

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 	"github.com/pollux-ha/pollux/internal/server/alert/deliver"
@@ -50,6 +51,9 @@ func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Ala
 		}
 		now := time.Now()
 		d.watch.Look(now, all)
+		if d.Incidents != nil {
+			d.watch.LookIncidents(now, d.Incidents(ctx))
+		}
 		clerks := map[string]*clerk{}
 		for _, e := range receivers {
 			c := d.clerks[e.Name]
@@ -252,7 +256,15 @@ func (c *clerk) wishes(now time.Time) policy.Wishes {
 			return c.receiver.Wants(a) && (a.Code != alarms.ReceiverLost || a.Subject != c.receiver.Name)
 		},
 		Open: err != nil || hours.Open(now), After: time.Duration(c.receiver.AfterSeconds) * time.Second, Remind: c.receiver.Reminder(),
-		AtOnce: !c.receiver.ForPeople(),
+		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.desk.Board.Document(receiverKind, c.receiver.Name).AtUnix, 0),
+		Incident: func(i incident.Incident) (alarms.Alarm, bool) {
+			concerned := true
+			if len(c.receiver.Guests) > 0 {
+				i, concerned = i.Only(c.receiver.Guests)
+			}
+			a := i.Alarm(hours.Show)
+			return a, concerned && c.receiver.Wants(&a)
+		},
 	}
 }
 

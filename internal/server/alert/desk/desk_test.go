@@ -20,24 +20,26 @@ import (
 
 	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/server/alert/deliver"
 )
 
 // hall is a cluster as its desks see it: one board, some alarms, and what has arrived at receivers.
 type hall struct {
-	mu      sync.Mutex
-	table   board.Table
-	index   uint64
-	posts   int
-	cut     map[string]bool // members that reach no majority
-	off     map[string]bool
-	lame    map[string]bool // members that reach no receiver
-	slow    map[string]time.Duration
-	alarms  map[string]alarms.Alarm
-	arrived []string
-	notes   []string
-	send    func(context.Context, alert.Receiver, deliver.Letter) error // nil: to arrived
+	mu        sync.Mutex
+	table     board.Table
+	index     uint64
+	posts     int
+	cut       map[string]bool // members that reach no majority
+	off       map[string]bool
+	lame      map[string]bool // members that reach no receiver
+	slow      map[string]time.Duration
+	alarms    map[string]alarms.Alarm
+	incidents []incident.Incident
+	arrived   []string
+	notes     []string
+	send      func(context.Context, alert.Receiver, deliver.Letter) error // nil: to arrived
 }
 
 // seat is the board as one member has it. One that is cut off goes on with what it knew.
@@ -112,8 +114,9 @@ func (h *hall) desk(member string) *Desk {
 			}
 			return alive
 		},
-		Leader: func() string { return "w" },
-		Order:  func(context.Context, string, string, map[string]any) error { return nil },
+		Leader:    func() string { return "w" },
+		Incidents: h.allIncidents,
+		Order:     func(context.Context, string, string, map[string]any) error { return nil },
 		Note: func(detail map[string]any) {
 			h.mu.Lock()
 			defer h.mu.Unlock()

@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
@@ -57,6 +58,8 @@ type Parts struct {
 	Pages func() []string
 	// Now is one sentence about the whole cluster as it is now. It may be left out.
 	Now func() string
+	// Incidents returns all incidents, newest first. It may be left out.
+	Incidents func(context.Context) []incident.Incident
 	// Order writes an operator's order into the event log before it is carried out, and Note what the desk itself has done.
 	Order func(ctx context.Context, operator, what string, detail map[string]any) error
 	Note  func(detail map[string]any)

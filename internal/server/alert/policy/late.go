@@ -65,6 +65,7 @@ func (r Record) Missed(m Message, at int64, misses []Miss) Record {
 			l.Since = at
 		}
 		l.New, l.Over = slices.Clone(l.New), slices.Clone(l.Over)
+		m := l.missedIncidents(m)
 		for _, a := range m.Over {
 			l.ends(key(a.ID))
 		}
@@ -162,8 +163,12 @@ func (w *Watch) lacks(wish Wishes, r Record, l Late) (m Message) {
 	for _, k := range l.Over {
 		if s := w.sights[k]; s != nil {
 			m.Over = append(m.Over, s.alarm)
-		} else {
+		} else if i, known := w.incidents[k]; !known {
 			m.OverToo++
+		} else if a, _ := wish.Incident(i.Incident); r.Incidents.has(k) {
+			m.New = append(m.New, a)
+		} else {
+			m.Over = append(m.Over, a)
 		}
 	}
 	if !m.Reminder() {

@@ -1,8 +1,8 @@
 // Package policy decides what a receiver is told of alarms, when, and by which member. It is pure: a look at the alarms and the receiver's
 // record go in, a message and the next record come out.
 //
-// Invariants. Whoever was told of an alarm is told that it is over. What was over before anybody was told of it is not told. Each message has
-// everything that there is to tell, so that there are few of them.
+// Invariants. Whoever was told of an alarm is told that it is over. What was over before anybody was told of it is not told, unless it is an
+// incident. Each message has everything that there is to tell, so that there are few of them.
 package policy
 
 import (
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 )
 
 const (
@@ -44,6 +45,10 @@ type Wishes struct {
 	Remind time.Duration
 	// AtOnce wants each alarm as soon as it is there, whatever else may come: for programs.
 	AtOnce bool
+	// Incident returns an incident as the receiver gets it, and false if it does not want it.
+	Incident func(incident.Incident) (alarms.Alarm, bool)
+	// Created is when the receiver was added or changed. Of earlier incidents it gets only the unacknowledged ones.
+	Created time.Time
 }
 
 // Message is what a receiver is told.
@@ -71,8 +76,9 @@ type sight struct {
 
 // Watch is what a member has seen of all alarms. Its zero value has seen nothing.
 type Watch struct {
-	begun  time.Time
-	sights map[uint32]*sight
+	begun     time.Time
+	sights    map[uint32]*sight
+	incidents map[uint32]watchedIncident
 }
 
 // Look tells of all alarms that there are at a time.
@@ -126,10 +132,11 @@ func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
 	if !wish.Open || w.sights == nil {
 		return m, r
 	}
-	m.New = w.news(at, wish, r)
+	incidents, due := w.unsentIncidents(at, wish, r)
+	m.New = w.news(at, wish, r, due)
 	since := at.Sub(time.Unix(r.At, 0))
 	gap := time.Duration(r.Gap) * time.Second
-	urgent := slices.ContainsFunc(m.New, isUrgent)
+	urgent := due || slices.ContainsFunc(m.New, isUrgent)
 	for k, a := range r.told { // whoever has got up waits for the end, too
 		urgent = urgent || a.Severity == alarms.Act && w.isOver(k, at)
 	}
@@ -159,17 +166,17 @@ func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
 	if wish.AtOnce {
 		m.New, m.Over = m.New[:min(len(m.New), atOnceMost)], m.Over[:min(len(m.Over), atOnceMost)]
 	}
-	switch {
-	case !m.Reminder() && !wish.AtOnce:
+	switch news := due || !m.Reminder(); {
+	case news && !wish.AtOnce:
 		m.Still = w.still(wish, r, m.New)
-	case m.Reminder() && wish.Remind > 0 && r.At > 0 && since >= wish.Remind:
+	case !news && wish.Remind > 0 && r.At > 0 && since >= wish.Remind:
 		m.Still = w.still(wish, r, nil)
 		open := slices.ContainsFunc(m.Still, func(a alarms.Alarm) bool { return a.Acknowledged == nil })
 		if !open || !slices.ContainsFunc(m.Still, isUrgent) && since < usualCareful {
 			return Message{}, r
 		}
 	}
-	if m.Empty() {
+	if m.Empty() && !due {
 		return m, r
 	}
 	alarms.Sort(m.Still)
@@ -183,6 +190,8 @@ func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
 	for _, a := range m.New {
 		next.told[key(a.ID)] = a
 	}
+	next.Incidents = w.sentIncidents(r.Incidents, incidents)
+	m.New, m.Over = append(incidents.New, m.New...), append(incidents.Over, m.Over...)
 	next.Gap = int64(gapLeast / time.Second)
 	if r.Gap > 0 && since >= 0 && since < busy*time.Duration(r.Gap)*time.Second {
 		next.Gap = min(2*r.Gap, int64(gapMost/time.Second))
@@ -190,8 +199,8 @@ func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
 	return m, next
 }
 
-// news are the alarms that the receiver has to hear of now.
-func (w *Watch) news(at time.Time, wish Wishes, r Record) (news []alarms.Alarm) {
+// news are the alarms that the receiver has to hear of now. due says that a message is sent anyway.
+func (w *Watch) news(at time.Time, wish Wishes, r Record, due bool) (news []alarms.Alarm) {
 	type wait struct{ newest, oldest time.Duration }
 	waits := map[alarms.Severity]wait{}
 	for k, s := range w.sights {
@@ -213,7 +222,7 @@ func (w *Watch) news(at time.Time, wish Wishes, r Record) (news []alarms.Alarm) 
 			news = append(news, s.alarm)
 		}
 	}
-	due := wish.AtOnce
+	due = due || wish.AtOnce
 	for severity, v := range waits {
 		settle := settleCareful
 		if severity == alarms.Act {

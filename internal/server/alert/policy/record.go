@@ -30,6 +30,8 @@ type Record struct {
 	Failures map[string]Failure `json:"failures,omitempty"`
 	// MendedAt is when somebody has shown that the receiver can be reached. Failures before that count no more.
 	MendedAt int64 `json:"mended,omitempty"`
+	// Incidents are apart from the alarms, which a member of version 0.4.0 would report as cleared.
+	Incidents keySet `json:"incidents,omitempty"`
 
 	told map[uint32]alarms.Alarm
 }
@@ -215,6 +217,7 @@ func Merge(shared, base, mine Record) Record {
 		m.At, m.By, m.Gap, m.Trouble = mine.At, mine.By, mine.Gap, mine.Trouble
 	}
 	m.Late = mergeLate(shared.Late, base.Late, mine.Late)
+	m.Incidents = shared.Incidents.merge(base.Incidents, mine.Incidents)
 	m.MendedAt = max(m.MendedAt, mine.MendedAt)
 	for who, f := range mine.Failures {
 		if f.At > m.Failures[who].At && f != base.Failures[who] && f.At > m.MendedAt {

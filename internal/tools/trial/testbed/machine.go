@@ -208,6 +208,15 @@ func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, 
 	return m.ns.Dial(ctx, network, address)
 }
 
+// Listen accepts TCP connections in the machine's network, also after a loss of power.
+func (m *Machine) Listen(address string) (l net.Listener, err error) {
+	err = m.ns.Do(func() (err error) {
+		l, err = net.Listen("tcp", address)
+		return err
+	})
+	return l, err
+}
+
 // Exec runs a program in the machine's network, but as a process of the session, to its end; it
 // returns the standard output. It is for an operator's commands.
 func (m *Machine) Exec(ctx context.Context, stdin, name string, args ...string) (string, error) {
