@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 // callAheadLimit bounds how long a switchover waits for a connection that only makes it quicker. The guest runs meanwhile.
@@ -14,6 +16,7 @@ const callAheadLimit = time.Second
 // call this host once it runs the guest. Both ends take it for a stream on which nobody has spoken yet, so that a version that does not know
 // of this drops it after a while, and calls anew.
 func (r *Roles) Switchover() {
+	r.evacuation.Store(nil)
 	e := r.Engine()
 	if e == nil {
 		return
@@ -28,4 +31,18 @@ func (r *Roles) Switchover() {
 		go r.side.Serve(conn, to.Host)
 	}
 	e.Switchover()
+}
+
+// evacuation is why this process has started a switchover by itself.
+type evacuation struct {
+	tenure pact.Term
+	why    string
+}
+
+// Evacuate switches the guest over because a part of this host is failing, which makes the move an incident.
+func (r *Roles) Evacuate(why string) {
+	if a, e := r.Applied(); e != nil {
+		r.evacuation.Store(&evacuation{a.Tenure, why})
+		e.Switchover()
+	}
 }

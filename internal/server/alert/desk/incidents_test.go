@@ -70,9 +70,9 @@ func TestShortIncidentOutlastsReceiverOutage(t *testing.T) {
 		withReceiver(t, kind, func(t *testing.T, h *hall, _ func(string)) {
 			h.set(func() { h.lame = map[string]bool{"a": true, "b": true, "w": true} })
 			h.failover(incident.Incident{ID: "i", Acknowledged: &alarms.Acknowledgement{By: "ada"}})
-			time.Sleep(time.Hour)
+			time.Sleep(10 * time.Minute)
 			h.set(func() { h.lame["b"] = false })
-			time.Sleep(2 * time.Hour)
+			time.Sleep(30 * time.Minute)
 			h.expect(t, "the receiver is back", "b r new:i", "b r over:i")
 		})
 	}
@@ -80,13 +80,15 @@ func TestShortIncidentOutlastsReceiverOutage(t *testing.T) {
 
 func TestFlappingHostIsBatched(t *testing.T) {
 	for _, kind := range []func(*alert.Receiver){nil, asWebhook} {
-		withReceiver(t, kind, func(t *testing.T, h *hall, _ func(string)) {
+		withReceiver(t, kind, func(t *testing.T, h *hall, end func(string)) {
+			end("a")
+			end("b")
 			const failures = 300 // more than a record remembers
 			for n := range failures {
 				h.failover(incident.Incident{ID: fmt.Sprintf("%03d", n), Recurring: n >= 2})
 				time.Sleep(time.Hour / failures)
 			}
-			time.Sleep(time.Hour)
+			time.Sleep(35 * time.Minute)
 			messages := h.got()
 			if len(messages) > 10 {
 				t.Errorf("%d messages", len(messages))
