@@ -93,7 +93,8 @@ func TestIncidents(t *testing.T) {
 	must(os.WriteFile(path, b, 0o600))
 	s.power(g.Primary, true)
 	says("w", "rebooted without a shutdown", "incident", "show", s.awaitIncident(2, incident.HostDown).ID)
-	says("w", "stalled", "incident", "show", stall.ID)
+	p := &planter{t: t, stage: stage, secrets: map[string]string{"ticket 12": "note"}}
+	p.bundle(map[string]string{"cluster/incidents.json": "stalled", "cluster/incidents.*": `"samples"`})
 
 	g = s.protected()
 	says(g.Primary, "", "fault", "report", "A1", "--errors", "100000")

@@ -31,7 +31,7 @@ var textKeys = set(`
 	leader link mac medium member message method mirrored missing mode model module name network old_log operation operator order order_id outcome
 	party path peer policy primary process protocol raft_id reason receiver refused replica rip role runs_at serial server since site snapshot
 	space stage state step stream_address target task text through to type until verb verdict version waits_for way what when where who why
-	asked_by decided from_primary log without diagnostics`)
+	asked_by decided from_primary log without diagnostics incident effect lost stall_ended`)
 
 // quotesOthers reports whether a record is about a program or server that is given secrets or guest data, and whose answers may repeat them.
 func quotesOthers(record map[string]any) bool {

@@ -130,6 +130,7 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 	c := o.Client
 	for name, ask := range map[string]func(context.Context) (any, error){
 		"alarms":       func(ctx context.Context) (any, error) { return c.Alarms(ctx) },
+		"incidents":    func(ctx context.Context) (any, error) { return incidents(ctx, c) },
 		"readiness":    func(ctx context.Context) (any, error) { return c.Readiness(ctx) },
 		"placement":    func(ctx context.Context) (any, error) { return c.Placement(ctx) },
 		"tasks":        func(ctx context.Context) (any, error) { return c.Tasks(ctx, console.TasksQuery{}) },
@@ -328,7 +329,7 @@ func (a *archive) readme(version string) string {
 	return fmt.Sprintf(`Pollux support bundle, written by version %s at %s
 %s
 
-cluster/   status, alarms and load, as the member that was asked sees them
+cluster/   status, incidents, alarms and load, as the member that was asked sees them
 members/   each member's version, configuration, logs and hardware; in guests/, the state of each guest process
 local/     the CPU and KVM profile of the machine that ran the command, if it is a member
 
