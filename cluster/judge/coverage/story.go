@@ -192,6 +192,9 @@ func decided(e Event, order *Event, zone *time.Location) string {
 
 // present says how the guest is now, and what is left to do.
 func (s *Scene) present(events []Event, last int) []string {
+	if r := s.Now.Unreachable; r != nil {
+		return []string{fmt.Sprintf("It runs on host %s, but is unreachable: %s.", s.Primary, r.Text), "Action needed: " + r.Remedy + "."}
+	}
 	switch s.Now.State {
 	case health.Protected:
 		since := ""

@@ -169,7 +169,9 @@ func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Re
 	case NotSent:
 		p.lost, theirs = 0, Reception{}
 	case FrameLost:
-		p.lost += elapsed
+		if p.lost += elapsed; theirs.Lost >= missingAfter { // so that the result survives when both daemons restart in turn
+			p.lost = max(p.lost, missingAfter)
+		}
 	case FrameArrived:
 		p.lost = 0
 	}

@@ -38,6 +38,7 @@ func TestReachability(t *testing.T) {
 		"traffic has ended here":      {rounds: []rounds{{20, FrameLost, true, busy}, {160, FrameLost, false, busy}}, want: MissingHere},
 		"a third host is reachable":   {rounds: []rounds{{20, FrameLost, false, quiet}}, third: true, want: MissingThere},
 		"this daemon has restarted":   {rounds: []rounds{{1, FrameLost, false, busy}}, want: Separated},
+		"then the peer's has too":     {rounds: []rounds{{1, FrameLost, false, quiet}, lost(1)}, want: Separated},
 		"after a failover":            {rounds: []rounds{{20, FrameLost, false, busy}, silent}, want: MissingHere},
 		"repaired after a failover":   {rounds: []rounds{{20, FrameLost, false, busy}, {count: 1, heard: true}}},
 		"repaired":                    {rounds: []rounds{lost(50), arrived}, want: Reachable},

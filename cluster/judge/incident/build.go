@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/evidence"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 	// flaps incidents of one host and cause within lasting make the last one recurring.
 	flaps = 3
 	// maxRepeats bounds the crashes and repairs of one guest in a timeline.
-	maxRepeats = 10
+	maxRepeats = 3
 )
 
 // group has the records of one incident, oldest first.
@@ -46,6 +47,7 @@ func Build(records []Record) []Incident {
 func (x *index) groups() (all []*group) {
 	latest, byReturn, byHost := map[key]*group{}, map[*Record]*group{}, map[string][]*group{}
 	var lost []*Record
+	var outage *group // the last one that begins with a restart after its host was down
 	for _, r := range x.effects {
 		if r.Effect == ReplicaLost {
 			lost = append(lost, r)
@@ -64,10 +66,15 @@ func (x *index) groups() (all []*group) {
 			g = latest[ofGuest]
 		case cause == Unknown && byReturn[back] != nil: // a guest without a replica restarts only when its host is back
 			g = byReturn[back]
+		case outage != nil && x.downSince(r).Sub(x.downSince(outage.records[0])).Abs() <= 2*SampleEvery: // hosts that went down together
+			g = outage
 		case !g.takes(r, window):
 			g = &group{moved: map[string]bool{}}
 			all, latest[ofHost] = append(all, g), g
-			if cause != GuestCrash {
+			if !x.downSince(r).IsZero() {
+				outage = g
+			}
+			if cause != GuestCrash && x.about(MarkExit, r) == nil { // the fault may have hit other processes too
 				byHost[r.host()] = append(byHost[r.host()], g)
 			}
 		}
@@ -77,6 +84,11 @@ func (x *index) groups() (all []*group) {
 			byReturn[back] = g
 		}
 	}
+	addLostReplicas(byHost, lost)
+	return all
+}
+
+func addLostReplicas(byHost map[string][]*group, lost []*Record) {
 	for _, r := range lost {
 		near := byHost[r.host()]
 		n, _ := slices.BinarySearchFunc(near, r.At().Add(-together), func(g *group, t time.Time) int { return g.records[0].At().Compare(t) })
@@ -84,7 +96,6 @@ func (x *index) groups() (all []*group) {
 			near[n].records, near[n].moved[r.Guest] = append(near[n].records, r), true
 		}
 	}
-	return all
 }
 
 // takes reports whether a record continues a group. A guest that leaves a host for the second time has met another fault.
@@ -133,6 +144,7 @@ func (x *index) incident(g *group) Incident {
 		i.Title = fmt.Sprintf("%d guests crashed on host %s", len(crashed), i.Host)
 	}
 	i.Impact, i.Loss = i.impact(), i.loss()
+	x.addOutage(&i, g)
 	x.addMeasurements(&i, lead)
 	x.addRecovery(&i, g)
 	x.addAcknowledgements(&i, g)
@@ -148,6 +160,9 @@ func (x *index) effect(r *Record, cause Cause) Effect {
 	case MarkChange:
 		e.Outcome, e.Host, e.Term = r.Effect, r.To, r.Term
 	}
+	if since := x.downSince(r); !since.IsZero() {
+		e.PauseUS = e.At.Sub(since).Microseconds()
+	}
 	m := x.moves[key{name: e.Guest, term: e.Term}]
 	if m == nil || m.Survivor == nil {
 		return e
@@ -160,6 +175,25 @@ func (x *index) effect(r *Record, cause Cause) Effect {
 		}
 	}
 	return e
+}
+
+// addOutage dates an incident that was only recorded when its hosts came back.
+func (x *index) addOutage(i *Incident, g *group) {
+	since := x.downSince(g.records[0])
+	if since.IsZero() {
+		return
+	}
+	var hosts []string
+	for _, r := range g.records {
+		if at := x.downSince(r); !at.IsZero() && !slices.Contains(hosts, r.host()) {
+			hosts, i.Timeline = append(hosts, r.host()), append(i.Timeline, Step{at, "Host " + r.host() + " was last known to run"})
+		}
+	}
+	if i.At = since; len(hosts) > 1 {
+		slices.Sort(hosts)
+		i.Title = "Hosts " + plain.Some(hosts, maxNames) + " failed together"
+		i.Action = "Check what these hosts share, such as power and cooling."
+	}
 }
 
 func (x *index) addMeasurements(i *Incident, lead *Record) {

@@ -48,7 +48,7 @@ func TestHostFailure(t *testing.T) {
 	}
 	s.decide("ehr", pact.Command{Kind: pact.Protect})
 	i := s.build(1)[0]
-	s.expect(i, "Host a failed at 03:36. solo restarted on a. lab restarted on b. ehr continued on b after 0.12 s. pacs kept running on b without a replica. "+
+	s.expect(i, "Host a failed at 03:36. solo restarted on a after an outage of up to 3h2m0s. lab restarted on b. ehr continued on b after 0.12 s. pacs kept running on b without a replica. "+
 		"Data saved to disk was kept. lab, solo lost open connections and unsaved data in memory. Protection was restored at 06:38.")
 	if i.ID != id || i.Cause != HostDown || !strings.Contains(i.Explanation, "memory pressure 80 %") || len(i.Measurements) != 1 {
 		t.Errorf("after the host's return: %+v", i)
@@ -149,6 +149,33 @@ func TestEvacuations(t *testing.T) {
 	}
 }
 
+func TestEvacuationLastsWithTheFault(t *testing.T) {
+	s := newScene(t)
+	s.decide("ehr", pact.Command{Kind: pact.Switchover, Reason: Evacuation + "the network lan is down here"})
+	a := s.guest("ehr")
+	a.Tenure = a.Term
+	for _, cutOff := range []bool{true, false} {
+		if i := Update(s.build(1), func(string) Present { return Present{Assignment: *a, ReplicaCutOff: cutOff} }, nil)[0]; i.Open() != cutOff {
+			t.Errorf("cut off %v: %+v", cutOff, i)
+		}
+	}
+}
+
+func TestBlackout(t *testing.T) {
+	s := newScene(t)
+	s.guest("lab").Primary = s.party("b")
+	last := []Sample{{At: s.now}}
+	s.wait(6 * time.Hour)
+	for _, guest := range []string{"ehr", "lab"} {
+		was := s.guest(guest).Primary
+		s.mark(was.Host, "", Detail{Mark: MarkMeasurements, Lost: []string{was.String()}, Rebooted: true, Samples: last})
+		s.decide(guest, pact.Command{Kind: pact.Start})
+	}
+	if i := s.build(1)[0]; i.Title != "Hosts a, b failed together" || !i.At.Equal(last[0].At) || !strings.Contains(i.Impact, "outage of up to 6h") {
+		t.Errorf("%+v", i)
+	}
+}
+
 func TestAcceptedLoss(t *testing.T) {
 	s := newScene(t)
 	s.decide("ehr", pact.Command{Kind: pact.Start, AcceptLoss: "an hour"})
@@ -201,7 +228,7 @@ func TestLateLogKeepsAcknowledgement(t *testing.T) {
 	repair := func() { s.mark("a", "ehr", Detail{Mark: MarkDiskRepair, Target: "b"}) }
 	repair()
 	repair()
-	s.mark("w", "", Detail{Mark: MarkAcknowledged, ID: s.build(1)[0].ID, Revision: 2})
+	s.mark("w", "", Detail{Mark: MarkAcknowledged, ID: s.build(1)[0].ID, Revision: 1})
 	s.wait(-time.Minute)
 	repair()
 	if i := s.build(1)[0]; i.Acknowledged == nil || i.Title != "Host b had a disk fault" {

@@ -100,12 +100,14 @@ func (i Incident) Brief() Incident {
 	return i
 }
 
-// Revision grows with each further guest, and whenever the number of a guest's crashes or repairs doubles. An acknowledgement or a final
+// Revision grows with each further guest, and whenever the number of a guest's crashes doubles. An acknowledgement or a final
 // notification covers only the revision that it saw.
 func (i Incident) Revision() (n int) {
 	for _, e := range i.Effects {
-		if e.Outcome != ReplicaLost && e.Outcome != Down {
+		if e.Outcome == Crashed {
 			n += bits.Len(uint(e.Count))
+		} else if e.Outcome != ReplicaLost && e.Outcome != Down {
+			n++
 		}
 	}
 	return n
@@ -136,44 +138,4 @@ func (i Incident) guests(outcomes ...Outcome) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// Present is what the event log can't tell of a guest.
-type Present struct {
-	Assignment pact.Assignment // zero: the guest does not exist
-	Crashed    bool            // it is down because it crashed
-}
-
-// Update corrects the pending guests of incidents, newest first, by the present state. downOn returns the guests that are down with a host.
-// It changes none of its arguments.
-func Update(all []Incident, now func(guest string) Present, downOn func(host string) []string) []Incident {
-	all = slices.Clone(all)
-	crashedLater, failedLater := map[string]bool{}, map[string]bool{}
-	for n := range all {
-		i := &all[n]
-		var pending []string
-		for _, e := range i.Effects {
-			waits := false
-			if e.Outcome == Crashed {
-				waits, crashedLater[e.Guest] = !crashedLater[e.Guest] && now(e.Guest).Crashed, true
-			} else if _, is := slices.BinarySearch(i.Pending, e.Guest); is {
-				a := now(e.Guest).Assignment
-				waits = !recovered(&a) || a.Guest != "" && a.Term < e.Term
-			}
-			if waits {
-				pending = append(pending, e.Guest)
-			}
-		}
-		if i.Cause == Unreachable && !failedLater[i.Host] {
-			for _, guest := range downOn(i.Host) {
-				i.Effects = append(slices.Clip(i.Effects), Effect{Guest: guest, Outcome: Down, At: i.At, Host: i.Host, Cause: i.Cause, Count: 1})
-				pending = append(pending, guest)
-			}
-			i.Impact, i.Loss = i.impact(), i.loss()
-		}
-		failedLater[i.Host] = true
-		slices.Sort(pending)
-		i.Pending = slices.Compact(pending)
-	}
-	return all
 }

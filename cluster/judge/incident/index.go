@@ -109,6 +109,18 @@ func (x *index) recovery(change *Record) *Record {
 	return nil
 }
 
+// downSince returns when the host of a guest that has restarted without a failover was last known to run; zero: it did not go down.
+func (x *index) downSince(change *Record) time.Time {
+	back := x.about(MarkMeasurements, change)
+	if change.Effect != Restarted || change.Reason != "" || back == nil || len(back.Samples) == 0 {
+		return time.Time{}
+	}
+	if last := back.Samples[len(back.Samples)-1].At; last.Before(change.At()) {
+		return last
+	}
+	return time.Time{}
+}
+
 // History is how far back a host keeps samples.
 const History = 3 * time.Minute
 

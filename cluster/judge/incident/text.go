@@ -20,15 +20,14 @@ func (e Effect) sentence(guests []string) string {
 	if e.Count > 1 {
 		times = fmt.Sprintf(" %d times", e.Count)
 	}
-	if len(guests) > 1 && e.Count > 1 {
-		times = " up to" + times
-	}
 	pause := seconds(time.Duration(e.PauseUS) * time.Microsecond)
 	switch {
 	case e.Outcome == Continued && e.PauseUS > 0 && len(guests) > 1:
 		return fmt.Sprintf("%s continued on %s within %s", who, e.Host, pause)
 	case e.Outcome == Continued && e.PauseUS > 0:
 		return fmt.Sprintf("%s continued on %s after %s", who, e.Host, pause)
+	case e.Outcome == Restarted && e.PauseUS > 0:
+		return fmt.Sprintf("%s restarted on %s after an outage of up to %s", who, e.Host, pause)
 	case e.Outcome == Down:
 		return fmt.Sprintf("%s went down with %s", who, e.Host)
 	case e.Outcome == Evacuated:
@@ -44,14 +43,17 @@ func (e Effect) sentence(guests []string) string {
 func (i Incident) impact() string {
 	order := []Outcome{Down, Crashed, Restarted, Continued, Evacuated, Repaired, ReplicaLost}
 	effects := slices.SortedFunc(slices.Values(i.Effects), func(a, b Effect) int {
-		return cmp.Or(slices.Index(order, a.Outcome)-slices.Index(order, b.Outcome), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Guest, b.Guest))
+		return cmp.Or(slices.Index(order, a.Outcome)-slices.Index(order, b.Outcome), cmp.Compare(a.Host, b.Host), b.Count-a.Count, cmp.Compare(a.Guest, b.Guest))
 	})
 	var sentences []string
 	for len(effects) > 0 && len(sentences) < maxSentences {
 		shared, guests := effects[0], []string(nil)
-		for ; len(effects) > 0 && effects[0].Outcome == shared.Outcome && effects[0].Host == shared.Host; effects = effects[1:] {
+		alike := func(e Effect) bool {
+			return e.Outcome == shared.Outcome && e.Host == shared.Host && e.Count == shared.Count
+		}
+		for ; len(effects) > 0 && alike(effects[0]); effects = effects[1:] {
 			guests = append(guests, effects[0].Guest)
-			shared.PauseUS, shared.Count = max(shared.PauseUS, effects[0].PauseUS), max(shared.Count, effects[0].Count)
+			shared.PauseUS = max(shared.PauseUS, effects[0].PauseUS)
 		}
 		sentences = append(sentences, shared.sentence(guests)+".")
 	}
@@ -129,6 +131,9 @@ func because(text string) string {
 }
 
 func seconds(d time.Duration) string {
+	if d >= time.Minute {
+		return d.Round(time.Second).String()
+	}
 	if d < time.Second {
 		return fmt.Sprintf("%.2f s", max(d.Seconds(), 0.01))
 	}

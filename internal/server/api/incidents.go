@@ -88,8 +88,10 @@ func (s *Server) incidents(r *http.Request) (any, error) {
 	}
 	all, warnings := s.allIncidents(r)
 	out := selectIncidents(all, q)
-	out.Warnings = warnings
-	return out, nil
+	if out.Warnings = warnings; q.Guest != "" && len(out.Incidents) == 0 {
+		_, err = s.d.Node().Find(q.Guest) // a typo must not read as good news
+	}
+	return out, err
 }
 
 func (s *Server) incident(r *http.Request) (any, error) { return s.findIncident(r) }

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -90,10 +91,17 @@ func (o *Overview) Incidents(ctx context.Context, refreshed <-chan struct{}, pat
 	if !o.d.Node().Current() { // its assignments may be older than the records
 		return append([]incident.Incident{}, all...), warnings
 	}
-	return incident.Update(all, func(guest string) incident.Present {
-		a, exists := o.d.Node().Guest(guest)
-		return incident.Present{Assignment: a, Crashed: exists && (a.Halted == pact.HaltCrash || o.d.Reports().Health(a).Crash != nil)}
-	}, o.downOn), warnings
+	return incident.Update(all, o.present, o.downOn), warnings
+}
+
+func (o *Overview) present(guest string) incident.Present {
+	a, exists := o.d.Node().Guest(guest)
+	if !exists {
+		return incident.Present{}
+	}
+	h := o.d.Reports().Health(a)
+	cutOff := slices.ContainsFunc(h.Reasons, func(r health.Reason) bool { return r.Code == health.NetworkLost || r.Code == health.CardSilent })
+	return incident.Present{Assignment: a, Crashed: a.Halted == pact.HaltCrash || h.Crash != nil, ReplicaCutOff: cutOff}
 }
 
 // downOn returns the guests that ran on a host without a replica, and are down.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
@@ -54,7 +55,8 @@ func (v *visit) leadWithIncident(o *view) (lead *incidentCard, others int) {
 		return nil, 0
 	}
 	lead = &v.incidentCards(st.Incidents)[0]
-	if lead.Open() || o.Tone != act { // a resolved one must not hide an outage
+	outage := slices.ContainsFunc(lead.Effects, func(e incident.Effect) bool { return e.Outcome == incident.Down || e.Outcome == incident.Crashed })
+	if o.Tone != act || outage && lead.Open() { // it must not hide another outage
 		o.Heading, o.Lead = lead.Title, strings.TrimSpace("Now: "+o.Heading+". "+o.Lead)
 	}
 	if o.Tone != act {

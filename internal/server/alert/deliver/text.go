@@ -121,7 +121,8 @@ func list(b *strings.Builder, title string, all []alarms.Alarm, l Letter, s aler
 			fmt.Fprintf(b, "  Action: %s\n", plain.Short(a.Remedy, textMax))
 		}
 		if a.Acknowledged != nil {
-			fmt.Fprintf(b, "  Acknowledged by %s: %s\n", plain.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), textMax), plain.Short(a.Acknowledged.Note, textMax))
+			who := plain.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), textMax)
+			fmt.Fprintf(b, "  Acknowledged by %s\n", strings.TrimSuffix(who+": "+plain.Short(a.Acknowledged.Note, textMax), ": "))
 		}
 		if link := page(a, l); link != "" {
 			fmt.Fprintf(b, "  Page:   %s\n", link)
@@ -145,7 +146,11 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 	}
 	b.WriteString("CLEARED\n\n")
 	shown := min(len(l.Over), d.full+d.brief)
-	for _, a := range l.Over[:shown] {
+	for i, a := range l.Over[:shown] {
+		if a.Code == alarms.Incident && len(l.New)+i >= d.full { // what is new needs the space
+			fmt.Fprintf(b, "+ Resolved: %s\n", plain.Short(a.Text, subjectMax))
+			continue
+		}
 		if a.Code == alarms.Incident {
 			fmt.Fprintf(b, "+ Resolved: %s\n  Action: %s\n", fullText(a), plain.Short(a.Remedy, textMax))
 			continue

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -138,7 +140,8 @@ func (c *clerk) learn(doc board.Document) {
 		c.mine = theirs
 	}
 	c.known, c.seen = theirs, doc.Version
-	c.due = nil // somebody sees to the receiver: this member's turn comes later
+	// Somebody sees to the receiver, so this member's turn comes later. Until level 5, the sender may know no incidents.
+	maps.DeleteFunc(c.due, func(what string, _ time.Time) bool { return !strings.HasPrefix(what, alarms.Incident+" ") })
 }
 
 // tell sends what there is to tell, if it is this member's turn; mu is held.
@@ -237,10 +240,10 @@ func (c *clerk) waits(now time.Time, m policy.Message) (longest time.Duration) {
 		due[what], longest = at, max(longest, now.Sub(at))
 	}
 	for _, a := range m.New {
-		since("new " + a.ID)
+		since(a.Code + " new " + a.ID)
 	}
 	for _, a := range m.Over {
-		since("over " + a.ID)
+		since(a.Code + " over " + a.ID)
 	}
 	if m.OverToo > 0 || m.Reminder() {
 		since("others")

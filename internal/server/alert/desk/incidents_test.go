@@ -119,3 +119,13 @@ func TestIncidentFilters(t *testing.T) {
 		h.expect(t, "after it", "w r new:missed", "w r over:missed")
 	})
 }
+
+func TestAnotherCrashIsSent(t *testing.T) {
+	withReceiver(t, asWebhook, func(t *testing.T, h *hall, _ func(string)) {
+		h.failover(incident.Incident{ID: "i", Cause: incident.GuestCrash, Pending: []string{"ehr"}})
+		time.Sleep(20 * time.Second)
+		h.set(func() { h.incidents[0].Effects = slices.Repeat(h.incidents[0].Effects, 2) })
+		time.Sleep(10 * time.Minute)
+		h.expect(t, "a second guest", "w r new:i", "w r new:i")
+	})
+}

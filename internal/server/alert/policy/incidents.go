@@ -44,9 +44,22 @@ func (w *Watch) LookIncidents(at time.Time, all []incident.Incident) {
 	}
 }
 
-// A record has one of two keys of an incident: its beginning was delivered, or the end of a revision.
+// keys are what a record has once the incident's beginning was delivered, or the end of its revision. An incident begins anew when it becomes
+// urgent or another guest crashes.
 func (s *watchedIncident) keys() (begun, ended uint32) {
-	return key(s.ID), key(fmt.Sprint(s.ID, "/", s.Revision()))
+	crashed := 0
+	if s.Cause == incident.GuestCrash {
+		crashed = len(s.Effects)
+	}
+	return key(fmt.Sprint(s.ID, s.Severity(), crashed)), key(fmt.Sprint(s.ID, "/", s.Revision()))
+}
+
+// recorded is when it was last added to. After an outage that is long after it began.
+func (s *watchedIncident) recorded() time.Time {
+	if len(s.Effects) > 0 && s.Effects[len(s.Effects)-1].At.After(s.At) {
+		return s.Effects[len(s.Effects)-1].At
+	}
+	return s.At
 }
 
 // unsentIncidents returns what a receiver lacks, and whether that is due. Otherwise it only joins a message that is sent anyway.
@@ -58,7 +71,7 @@ func (w *Watch) unsentIncidents(at time.Time, wish Wishes, r Record) (m Message,
 	since := at.Sub(time.Unix(r.At, 0))
 	for _, s := range w.incidents {
 		begun, ended := s.keys()
-		if r.Incidents.has(ended) {
+		if r.Incidents.has(ended) && !r.Incidents.has(begun) { // a member that was cut off may have sent it again
 			continue
 		}
 		a, wanted := wish.Incident(s.Incident)
@@ -69,7 +82,7 @@ func (w *Watch) unsentIncidents(at time.Time, wish Wishes, r Record) (m Message,
 			if quiet := at.Sub(s.active); quiet >= incidentSettle {
 				m.Over, due = append(m.Over, a), due || !batched && quiet >= calm+settle // by then its alarms have cleared
 			}
-		case at.Sub(s.At) > incidentExpiry, at.Sub(s.came) < incidentSettle && wish.AtOnce:
+		case at.Sub(s.recorded()) > incidentExpiry, at.Sub(s.came) < incidentSettle && wish.AtOnce:
 		case s.Acknowledged != nil && (wish.After > 0 || s.At.Before(wish.Created)), wish.After > 0 && at.Sub(s.At) < wish.After:
 		default:
 			m.New, due = append(m.New, a), due || !batched && at.Sub(s.came) >= settle
@@ -84,12 +97,14 @@ func (w *Watch) unsentIncidents(at time.Time, wish Wishes, r Record) (m Message,
 func (w *Watch) sentIncidents(set keySet, m Message) keySet {
 	keys := set.list()
 	for _, a := range m.New {
-		keys = append(keys, key(a.ID))
+		s := w.incidents[key(a.ID)]
+		begun, _ := s.keys()
+		keys = append(keys, begun)
 	}
 	for _, a := range m.Over {
 		s := w.incidents[key(a.ID)]
 		begun, ended := s.keys()
-		keys = append(slices.DeleteFunc(keys, func(k uint32) bool { return k == begun }), ended)
+		keys = append(slices.DeleteFunc(keys, func(k uint32) bool { return k == begun || k == ended }), ended)
 	}
 	// Keys of unknown incidents go first, but only for lack of space: this member may lack a log.
 	current := map[uint32]int{}

@@ -165,7 +165,7 @@ func (w *Watch) lacks(wish Wishes, r Record, l Late) (m Message) {
 			m.Over = append(m.Over, s.alarm)
 		} else if i, known := w.incidents[k]; !known {
 			m.OverToo++
-		} else if a, _ := wish.Incident(i.Incident); r.Incidents.has(k) {
+		} else if a, _ := wish.Incident(i.Incident); i.Open() {
 			m.New = append(m.New, a)
 		} else {
 			m.Over = append(m.Over, a)
