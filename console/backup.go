@@ -16,6 +16,8 @@ type BackupRequest struct {
 	NoFreeze bool   `json:"no_freeze,omitempty"` // do not ask the guest agent to freeze the file systems
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// AllowUnencrypted permits an unencrypted backup of a guest whose earlier ones were encrypted.
+	AllowUnencrypted bool `json:"allow_unencrypted,omitempty"`
 }
 
 // BackupBegun says where a backup is made.

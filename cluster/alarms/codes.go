@@ -22,6 +22,7 @@ const (
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
 
 	RestorePointDamaged = "restore-point-damaged" // a backup, snapshot or site copy has failed verification
+	RestorePointMissing = "restore-point-missing" // backups or site copies have disappeared
 
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
@@ -130,6 +131,7 @@ var kinds = map[string]kind{
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
 
 	RestorePointDamaged: {Careful, "a-restore-point-is-damaged"},
+	RestorePointMissing: {Careful, "a-restore-point-is-missing"},
 
 	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},

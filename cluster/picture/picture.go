@@ -53,6 +53,7 @@ type Picture struct {
 	Forecast *placement.Forecast
 
 	DamagedPoints map[string][]restorepoint.Point // by guest, oldest first
+	LostPoints    map[string][]restorepoint.Point // likewise
 }
 
 // Member is a machine of the cluster.

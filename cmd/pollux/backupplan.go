@@ -78,6 +78,7 @@ func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) fun
 	f.IntVar(&r.Keep, "keep", backupplan.DefaultKeep, "retention: number of recent backups that can always be restored")
 	f.IntVar(&r.FullEvery, "full-every", backupplan.DefaultFullEvery, "number of backups per chain: one full, the rest incremental")
 	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	f.BoolVar(&r.AllowUnencrypted, "allow-unencrypted", false, "back up with encryption off although earlier backups were encrypted")
 	f.BoolVar(&r.Check, "check", false, "verify each backup and the backups it depends on")
 	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "raise an alarm if a backup is not complete this long after its scheduled time")
 	calendarFlags(f, &r.Calendar)
@@ -156,6 +157,7 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 
 // awaitPlanned waits for the end of a planned backup that was ordered. It outlasts one failure, as a takeover causes it.
 func awaitPlanned(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
+	began := time.Now().Add(-time.Second) // an earlier backup may return from being missing
 	for {
 		select {
 		case <-ctx.Done():
@@ -170,7 +172,7 @@ func awaitPlanned(ctx context.Context, c *console.Client, name string, before *c
 			return nil, fmt.Errorf("the backup was requested; check its result with `pollux backup list`: %w", err)
 		}
 		switch b := cmp.Or(g.Backups, &console.Backups{}); {
-		case b.Last != nil && b.Last.Planned && (before.Last == nil || !b.Last.At.Equal(before.Last.At)):
+		case b.Last != nil && b.Last.Planned && (before.Last == nil || !b.Last.At.Equal(before.Last.At)) && (!b.Wanted || b.Last.At.After(began)):
 			return b, nil
 		case b.Failing() && (before.Failure == nil || b.Failure.InRow > before.Failure.InRow+1):
 			return nil, fmt.Errorf("backup failed on %s and will be retried at %s: %s", b.Failure.Host, minuteText(b.Next), b.Failure.Error)

@@ -93,6 +93,7 @@ files (NAME-disk0.raw and so on).`,
 	cmd.Flags().StringVar(&to, "to", "", "target directory, the storage of the backup chain")
 	cmd.Flags().StringVar(&r.Host, "host", "", "host of the guest that reads its disk copy and writes the files")
 	cmd.Flags().BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	cmd.Flags().BoolVar(&r.AllowUnencrypted, "allow-unencrypted", false, "back up with encryption off although earlier backups were encrypted")
 	dryRunFlag(cmd.Flags(), &r.DryRun)
 	cmd.Flags().DurationVar(&wait, "wait", 24*time.Hour, "how long to wait for the backup")
 	return p.withOutput(cmd)

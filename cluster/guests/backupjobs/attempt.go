@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -82,7 +83,7 @@ func (t *attempt) run(ctx, work context.Context) {
 	switch {
 	case failure == nil:
 		t.note(name, "whole", map[string]any{"path": b.Directory, "number": b.Number, "bytes": b.Bytes, "seconds": b.Seconds, "checked": b.Checked})
-	case errors.Is(failure, errStopped):
+	case errors.Is(failure, errStopped), errors.Is(failure, errReturned):
 		t.note(name, "stopped", map[string]any{})
 	default:
 		t.note(name, "failed", map[string]any{"host": t.claim.Host, "error": failure.Error()})
@@ -94,12 +95,14 @@ func (t *attempt) run(ctx, work context.Context) {
 			return errClaimLost
 		case failure == nil:
 			s.Succeed(b)
-			s.Last = lastGood(s.Last, t.p.Catalog.List(name)) // OnDamage may have come first
 			if s.Plan != nil && s.Plan.Directory == t.plan.Directory {
 				s.SetMount(t.claim.Host, t.mount)
 			}
 		case errors.Is(failure, errStopped):
 			s.Stop()
+		case errors.Is(failure, errReturned):
+			s.Stop()
+			s.Failure = nil
 		default:
 			s.Fail(failure.Error(), time.Now().UTC())
 		}
@@ -122,6 +125,10 @@ func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 		if err := s.CheckMount(t.claim.Host, t.mount); err != nil {
 			return b, err
 		}
+	}
+	t.p.Catalog.Publish(ctx, t.guest.Guest, t.plan.Directory) // files may have vanished or returned since the last scan
+	if s = t.State(&t.guest); s.Returned() {
+		return b, errReturned
 	}
 	b, folder, err := t.write(ctx, s.NewSeries)
 	if errors.Is(err, backups.ErrOtherGuest) { // the guest's UUID has changed since 0.3.0 wrote the series
@@ -146,16 +153,20 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		if err != nil {
 			return "", err
 		}
-		if t.plan.Continues(series(all)) && t.plan.Made(all[len(all)-1].Name) && (!full || all[len(all)-1].Backups == 0) && !f.KeyChanged(all[len(all)-1].Name) {
-			return all[len(all)-1].Name, nil
+		broken := t.brokenFolders()
+		if t.plan.Continues(series(all)) {
+			last := all[len(all)-1]
+			if t.plan.Made(last.Name) && (!full || last.Backups == 0) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
+				return last.Name, nil
+			}
 		}
-		return f.Add(all, t.day+t.plan.FolderSuffix())
+		return f.Add(all, t.day+t.plan.FolderSuffix(), broken...)
 	})
 	if err != nil {
 		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
 	}
 	dir := filepath.Join(t.plan.Directory, folder)
-	run, err := t.p.Desk.BeginBackup(ctx, restores.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, Planned: true, Operator: "schedule"})
+	run, err := t.p.Desk.BeginBackup(ctx, restores.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
 	if err == nil {
 		b, err = t.await(ctx, dir, run)
 	}
@@ -201,7 +212,8 @@ func (t *attempt) prune(ctx context.Context) error {
 			if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
 				return nil, err
 			}
-			errs = errors.Join(errs, f.RemoveAfter(old.Name, old.after), t.p.Catalog.DeletedAfter(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name), old.after))
+			remove := func() error { return f.RemoveAfter(old.Name, old.after) }
+			errs = errors.Join(errs, t.p.Catalog.Delete(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name), old.after, remove))
 		}
 		return nil, errs
 	})

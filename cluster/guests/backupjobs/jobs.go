@@ -96,8 +96,16 @@ func newJobs(p Parts, c chore) *Jobs {
 
 // State is what the cluster knows of the backups of a guest.
 func (j *Jobs) State(a *pact.Assignment) backupplan.State {
-	s, _ := j.read(a)
+	s, _ := j.current(a)
 	return s
+}
+
+// current is read, corrected by the catalog.
+func (j *Jobs) current(a *pact.Assignment) (s backupplan.State, record board.Document) {
+	if s, record = j.read(a); j.chore.planKind == backupplan.PlanKind {
+		s = s.WithCatalog(j.p.Catalog.Backups(a), time.Now())
+	}
+	return s, record
 }
 
 func (j *Jobs) read(a *pact.Assignment) (s backupplan.State, record board.Document) {
@@ -144,7 +152,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 		mine := j.planned[name]
 		f := backupplan.Facts{Self: j.p.Config.Name, Now: now, Working: mine != nil || j.byHand[name] > 0}
 		j.mu.Unlock()
-		s, record := j.read(&a)
+		s, record := j.current(&a)
 		if mine != nil && !s.Holds(mine.claim) {
 			mine.cancel(errClaimLost)
 		}
@@ -245,7 +253,7 @@ func (j *Jobs) ByHand(ctx context.Context, o restores.BackupOrder) error {
 		if task.End(err); err != nil {
 			return // whoever has ordered it hears that from the process or the job
 		}
-		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = lastGood(&b, j.p.Catalog.List(guest)); return nil }); err != nil {
+		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
 			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
 		}
 	})
@@ -276,5 +284,6 @@ func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
 
 var (
 	errStopped   = errors.New("cancelled by a user")
+	errReturned  = errors.New("the missing backup has returned")
 	errClaimLost = errors.New("another host has marked the backup as aborted")
 )

@@ -34,7 +34,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
 	group := tasks.New(ctx)
 	t.Cleanup(group.Wait)
-	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(keeper.Host), Desk: new(restores.Desk), Catalog: catalog.New(catalog.Parts{}), Records: records.New(zap.NewNop())})
+	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(keeper.Host), Desk: new(restores.Desk), Catalog: catalog.New(catalog.Parts{Config: &config.Config{Name: "a"}, Node: node}), Records: records.New(zap.NewNop())})
 	j.p.Operators = operators.NewLog("a", nil, records.New(zap.NewNop()), zap.NewNop())
 	plan := func(guest string, age time.Duration) *pact.Assignment {
 		consensustest.Guest(t, node, guest, pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, pact.Command{Kind: pact.Start, By: pact.Party{Host: "a", Incarnation: 1}})
@@ -88,7 +88,7 @@ func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
-	j := New(Parts{Config: &config.Config{Name: "a"}, Node: node})
+	j := New(Parts{Config: &config.Config{Name: "a"}, Node: node, Catalog: catalog.New(catalog.Parts{Node: node})})
 	consensustest.Guest(t, node, "g", pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
 	a, _ := node.Guest("g")
 	if err := j.update(ctx, &a, func(s *backupplan.State) error { s.SetMount("a", dir); return nil }); err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -29,6 +31,9 @@ const directoryTime = 5 * time.Second
 func (j *Jobs) CheckPlan(ctx context.Context, a *pact.Assignment, p backupplan.Plan) error {
 	if err := j.mayPlan(a); err != nil {
 		return err
+	}
+	if !p.AllowUnencrypted && !j.p.Keyring.Keys().Enabled() && j.p.Catalog.WasEncrypted(a) {
+		return fmt.Errorf("%w: %w", refusal.ErrRefused, backups.ErrUnencrypted)
 	}
 	return j.checkDirectory(ctx, a, p)
 }
@@ -199,7 +204,7 @@ func (j *Jobs) orderRound(ctx context.Context, a *pact.Assignment) error {
 
 // Forget removes the documents of a guest that was deleted.
 func (j *Jobs) Forget(ctx context.Context, guest string) (err error) {
-	for _, kind := range []string{j.chore.planKind, j.chore.recordKind} {
+	for _, kind := range []string{j.chore.planKind, j.chore.recordKind, catalog.EncryptedKind} {
 		if d := j.p.Node.Document(kind, guest); d.Version != 0 {
 			err = errors.Join(err, j.p.Node.Post(ctx, d, nil, ""))
 		}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -15,7 +16,7 @@ import (
 
 func TestPolicyForAHundredGuests(t *testing.T) {
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
-	j := New(Parts{Node: node, Records: records.New(zap.NewNop())})
+	j := New(Parts{Node: node, Catalog: catalog.New(catalog.Parts{Node: node}), Records: records.New(zap.NewNop())})
 	p, err := backupplan.Policy{Name: "all", Plan: backupplan.Plan{Directory: "/nfs/b", When: "every 1h"}}.Complete()
 	posted := backupplan.PostedPolicy{Policy: p, Mounts: map[string]string{"a": "/nfs"}}
 	if err := errors.Join(err, node.Post(ctx, node.Document(backupplan.PolicyKind, p.Name), posted, ""), j.ApplyPolicies(ctx)); err != nil {

@@ -23,7 +23,7 @@ func (j *Jobs) Locations() (all []catalog.Location) {
 		if !exists {
 			continue
 		}
-		s := j.State(&a)
+		s, _ := j.read(&a)
 		madeHere := s.Last != nil && s.Last.Host == self && s.Last.Number > 0
 		if s.Plan != nil && (madeHere || slices.Contains(a.Spec.Hosts, self)) {
 			all = append(all, catalog.Location{Guest: name, Directory: s.Plan.Directory, Busy: s.Claim != nil || j.writesTo(s.Plan.Directory)})
@@ -35,16 +35,17 @@ func (j *Jobs) Locations() (all []catalog.Location) {
 	return all
 }
 
-// OnDamage starts a new series if the damaged point is in the directory of its guest's plan, and corrects the guest's last good backup.
+// OnDamage starts a new series if the damaged point is in the directory of its guest's plan. A missing point may
+// return, so it is not recorded: see backupplan.State.WithCatalog.
 func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
 	a, exists := j.p.Node.Guest(p.Guest)
-	if !exists || p.Kind != restorepoint.Backup || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
+	if !exists || p.Status == restorepoint.Missing || p.Kind != restorepoint.Backup || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
 	err := j.update(ctx, &a, func(s *backupplan.State) error {
-		if s.Last = lastGood(s.Last, j.p.Catalog.List(p.Guest)); s.Plan != nil && p.In(s.Plan.Directory) && !p.Suspect() {
+		if s.Plan != nil && p.In(s.Plan.Directory) && !p.Suspect() {
 			s.Renew(time.Now().UTC())
 		}
 		return nil
@@ -54,19 +55,15 @@ func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
 	}
 }
 
-// lastGood returns last or, if that is damaged, the newest backup that is not.
-func lastGood(last *backupplan.Backup, points []restorepoint.Point) *backupplan.Backup {
-	if last == nil || !slices.ContainsFunc(points, func(p restorepoint.Point) bool {
-		return p.Status == restorepoint.Damaged && p.Directory == last.Directory && p.Number == last.Number && slices.Contains(p.Hosts, last.Host)
-	}) {
-		return last
-	}
-	for _, p := range slices.Backward(points) {
-		if p.Kind == restorepoint.Backup && (p.Status == restorepoint.Good || p.Status == restorepoint.Unavailable) {
-			return &backupplan.Backup{At: p.Time, Host: p.Hosts[0], Directory: p.Directory, Number: p.Number, Bytes: p.Bytes, Checked: !p.Verified.IsZero()}
+// brokenFolders returns the folders in the plan's directory that have missing or damaged backups. Nothing is added to
+// them, and their names are not reused, so that missing files can be put back.
+func (t *attempt) brokenFolders() (names []string) {
+	for _, p := range t.p.Catalog.Backups(&t.guest) {
+		if filepath.Dir(p.Directory) == t.plan.Directory && (!p.MissingSince.IsZero() || p.Damage != "" && !p.Suspect()) {
+			names = append(names, filepath.Base(p.Directory))
 		}
 	}
-	return nil
+	return slices.Compact(names)
 }
 
 // StartNewSeries has the plan of a guest make a full backup: at once, but at most once a day, and otherwise at its next time.

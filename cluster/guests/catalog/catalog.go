@@ -6,9 +6,11 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -45,21 +47,24 @@ type Location struct {
 // Catalog is a member's access to the list.
 type Catalog struct {
 	p Parts
-	// OnDamage is called on the host that finds a point damaged. Set it before Run.
+	// OnDamage is called on the host that finds a point damaged or lost. Set it before Run.
 	OnDamage func(context.Context, restorepoint.Point)
 
 	sources              []func() []Location
 	wakeScan, wakeVerify chan struct{}
 	hung                 sync.Map // directories with an operation that has timed out and not returned
 
-	mu    sync.Mutex
-	cache map[string]page     // by document name
-	stale map[string][]string // guests to scan again, with directories that may not be listed yet
+	mu      sync.Mutex
+	cache   map[string]page   // by document name
+	byGuest map[string][]page // as of the log index applied
+	applied uint64
+	backups map[string]ownBackups
+	stale   map[string][]string // guests to scan again, with directories that may not be listed yet
 }
 
 // New makes a Catalog.
 func New(p Parts) *Catalog {
-	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}}
+	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
 }
 
 // AddSource adds locations to scan. Call it before Run. source must not do I/O.
@@ -84,24 +89,64 @@ func (c *Catalog) All() (all []restorepoint.Point) {
 	return all
 }
 
-// Damaged returns the damaged points of existing guests, and damaged site copies, by guest.
-func (c *Catalog) Damaged() map[string][]restorepoint.Point {
-	all := map[string][]restorepoint.Point{}
+// ownBackups caches a result of Backups, which every status needs for every guest.
+type ownBackups struct {
+	pages  []page
+	owner  restorepoint.Owner
+	points []restorepoint.Point
+}
+
+// Backups returns a guest's own backups, oldest first and without Status. The result is shared and read-only.
+func (c *Catalog) Backups(a *pact.Assignment) []restorepoint.Point {
+	pages := c.cachedPages()[a.Guest]
+	if pages == nil {
+		return nil
+	}
+	owner := c.Owner(*a)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b := c.backups[a.Guest]; b.owner == owner && samePages(b.pages, pages) {
+		return b.points
+	}
+	points := slices.DeleteFunc(pointsOf(pages), func(p restorepoint.Point) bool {
+		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !owner.Owns(p.UUID, p.Capture)
+	})
+	restorepoint.Sort(points)
+	c.backups[a.Guest] = ownBackups{pages, owner, points}
+	return points
+}
+
+// Faults returns the damaged and the lost points of existing guests, and such site copies, by guest.
+func (c *Catalog) Faults() (damaged, lost map[string][]restorepoint.Point) {
+	damaged, lost = map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}
 	for guest, pages := range c.pages() {
-		if !slices.ContainsFunc(pages, func(p page) bool { return p.damaged }) {
+		if !slices.ContainsFunc(pages, func(p page) bool { return p.faulty }) {
 			continue
 		}
-		_, exists := c.p.Node.Guest(guest)
-		for _, p := range c.Judge(guest, pointsOf(pages)) {
-			if p.Kind == restorepoint.SiteCopy { // a guest of this site may have the same name
-				p = p.WithStatus(c.reachable)
-			}
-			if p.Status == restorepoint.Damaged && (exists || p.Kind == restorepoint.SiteCopy) {
-				all[guest] = append(all[guest], p)
+		points := c.monitored(guest, pointsOf(pages))
+		if found := restorepoint.Lost(points); found != nil {
+			lost[guest] = found
+		}
+		for _, p := range points {
+			if p.Status == restorepoint.Damaged {
+				damaged[guest] = append(damaged[guest], p)
 			}
 		}
 	}
-	return all
+	return damaged, lost
+}
+
+// monitored is Judge for the points that can raise alarms.
+func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []restorepoint.Point) {
+	_, exists := c.p.Node.Guest(guest)
+	for _, p := range c.Judge(guest, points) {
+		if p.Kind == restorepoint.SiteCopy { // a guest of this site may have the same name
+			kept = append(kept, p.WithStatus(c.reachable))
+		} else if exists {
+			kept = append(kept, p)
+		}
+	}
+	return kept
 }
 
 // Judge sets the status of a guest's points and sorts them, in place.
@@ -128,14 +173,39 @@ func (c *Catalog) isMember(host string) bool {
 
 // Deleted removes the points of a directory that this host has deleted.
 func (c *Catalog) Deleted(ctx context.Context, guest, dir string) error {
-	return c.DeletedAfter(ctx, guest, dir, 0)
-}
-
-// DeletedAfter is Deleted for the points with a higher number; 0: for all.
-func (c *Catalog) DeletedAfter(ctx context.Context, guest, dir string, number int) error {
 	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
 		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
-			return p.Directory == dir && (number == 0 || p.Number > number) && slices.Contains(p.Hosts, c.p.Config.Name)
+			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
 		})
 	})
+}
+
+// Delete calls remove, which deletes the points of a directory after a number; 0: all. They are marked first, so that
+// no scan reports them as lost, even after a crash. Points that the storage refuses to delete stay listed.
+func (c *Catalog) Delete(ctx context.Context, guest, dir string, after int, remove func() error) error {
+	c.Publish(ctx, guest, dir) // another host may have listed them
+	marked := map[string]bool{}
+	err := c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
+		for i, p := range points {
+			if p.Directory == dir && p.Number > after && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) {
+				points[i].Expires, marked[p.ID] = time.Now().UTC(), true
+			}
+		}
+		return points
+	})
+	if err != nil && !errors.Is(err, ErrFull) {
+		return err
+	}
+	failure := remove()
+	if failure != nil {
+		c.Publish(ctx, guest, dir) // some may be gone
+	}
+	return errors.Join(failure, c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
+		for i, p := range points {
+			if marked[p.ID] {
+				points[i].Expires = time.Time{}
+			}
+		}
+		return slices.DeleteFunc(points, func(p restorepoint.Point) bool { return marked[p.ID] && failure == nil })
+	}))
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -49,8 +50,8 @@ type pageBody struct {
 type page struct {
 	board.Document
 	points  []restorepoint.Point // shared, read-only
-	damaged bool
-	backups uint32 // checksum of the IDs of its points other than snapshots
+	faulty  bool                 // a point is damaged or missing
+	backups uint32               // checksum of the IDs of its points other than snapshots
 }
 
 func encodePage(points []restorepoint.Point) (pageBody, error) {
@@ -68,18 +69,19 @@ func decodePage(d board.Document) (p page) {
 		return page{}
 	}
 	for _, point := range p.points {
-		if p.damaged = p.damaged || point.Damage != ""; point.Name == "" {
+		if p.faulty = p.faulty || !point.Intact(); point.Name == "" {
 			p.backups ^= crc32.ChecksumIEEE([]byte(point.ID))
 		}
 	}
 	return p
 }
 
-// pages returns all pages by guest.
+// pages returns all pages by guest. The result is shared and read-only.
 func (c *Catalog) pages() map[string][]page {
-	documents := c.p.Node.Documents(documentKind)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	applied := c.p.Node.Applied()
+	documents := c.p.Node.Documents(documentKind)
 	byGuest, cache := map[string][]page{}, make(map[string]page, len(documents))
 	for _, d := range documents {
 		p := c.cache[d.Name]
@@ -90,8 +92,24 @@ func (c *Catalog) pages() map[string][]page {
 		guest, _, _ := strings.Cut(d.Name, "/")
 		cache[d.Name], byGuest[guest] = p, append(byGuest[guest], p)
 	}
-	c.cache = cache
+	maps.DeleteFunc(c.backups, func(guest string, _ ownBackups) bool { return byGuest[guest] == nil })
+	c.cache, c.byGuest, c.applied = cache, byGuest, applied
 	return byGuest
+}
+
+// cachedPages is a cheaper pages, which may lack another host's change while that is being applied.
+func (c *Catalog) cachedPages() map[string][]page {
+	c.mu.Lock()
+	byGuest, applied := c.byGuest, c.applied
+	c.mu.Unlock()
+	if applied != c.p.Node.Applied() {
+		return c.pages()
+	}
+	return byGuest
+}
+
+func samePages(a, b []page) bool {
+	return slices.EqualFunc(a, b, func(a, b page) bool { return a.Version == b.Version })
 }
 
 // pointsOf returns each point once: two hosts may have added it to different pages.
@@ -121,7 +139,7 @@ func (c *Catalog) Update(ctx context.Context, guest string, change func([]restor
 
 // store writes the pages that differ from old.
 func (c *Catalog) store(ctx context.Context, guest string, old []page, points []restorepoint.Point) error {
-	if !slices.EqualFunc(old, c.pages()[guest], func(a, b page) bool { return a.Version == b.Version }) {
+	if !samePages(old, c.pages()[guest]) {
 		return fmt.Errorf("%w: the restore points of %s were changed concurrently", refusal.ErrRefused, guest)
 	}
 	contents, unplaced := distribute(old, points)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -100,13 +101,14 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 	})
 }
 
-// updateAndReport is Update, and reports the first newly damaged point of each directory.
+// updateAndReport is Update, and reports the first newly damaged point of each directory, and the newest newly lost one.
 func (c *Catalog) updateAndReport(ctx context.Context, guest string, change func([]restorepoint.Point) []restorepoint.Point) error {
 	var damaged map[string]restorepoint.Point
+	var lost []restorepoint.Point
 	err := c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		known := map[string]bool{}
+		known, missing := map[string]bool{}, map[string]bool{}
 		for _, p := range points {
-			known[p.ID] = p.Damage != ""
+			known[p.ID], missing[p.ID] = p.Damage != "", !p.MissingSince.IsZero()
 		}
 		points, damaged = change(points), map[string]restorepoint.Point{}
 		for _, p := range slices.Backward(points) {
@@ -114,16 +116,25 @@ func (c *Catalog) updateAndReport(ctx context.Context, guest string, change func
 				damaged[p.Directory] = p
 			}
 		}
+		if lost = nil; slices.ContainsFunc(points, func(p restorepoint.Point) bool { return !p.MissingSince.IsZero() && !missing[p.ID] }) {
+			lost = slices.DeleteFunc(restorepoint.Lost(c.monitored(guest, slices.Clone(points))), func(p restorepoint.Point) bool { return missing[p.ID] })
+		}
 		return points
 	})
 	if err != nil {
 		return err
 	}
-	for _, p := range damaged {
-		c.p.Records.Note(audit.Fault, guest, 0, map[string]any{"what": p.Label() + " is damaged", "reason": p.Damage})
+	report := func(p restorepoint.Point, what, reason string) {
+		c.p.Records.Note(audit.Fault, guest, 0, map[string]any{"what": p.Label() + what, "reason": reason})
 		if c.OnDamage != nil {
 			c.OnDamage(ctx, p)
 		}
+	}
+	for _, p := range damaged {
+		report(p, " is damaged", p.Damage)
+	}
+	if n := len(lost); n > 0 {
+		report(lost[n-1], " is missing", fmt.Sprintf("no host can read its files; restore points affected: %d", n))
 	}
 	return nil
 }

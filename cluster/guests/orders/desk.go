@@ -137,7 +137,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 	case link.OrderReset, link.OrderRelease, link.OrderSuspend:
 		return k.TellPrimary(ctx, link.Order{Kind: o.Kind, Path: o.Path})
 	case link.OrderBackup, BackupSeries:
-		return d.p.Backups.ByHand(ctx, restores.BackupOrder{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, Job: o.Job, Operator: o.Operator})
+		return d.p.Backups.ByHand(ctx, restores.BackupOrder{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, AllowUnencrypted: o.AllowUnencrypted, Job: o.Job, Operator: o.Operator})
 	case link.OrderBackupStop:
 		d.p.Log.Stopping(ctx, o.Guest, o.Operator, link.OrderBackup)
 		return d.p.Backups.StopHere(ctx, o.Guest, o.Operator)

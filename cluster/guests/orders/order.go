@@ -38,9 +38,10 @@ type Order struct {
 	LinkFault    *link.LinkFault `json:"link_fault,omitempty"`
 	// ProcessFault is of link.OrderProcessFault.
 	ProcessFault *link.ProcessFault `json:"process_fault,omitempty"`
-	// NoFreeze and Job are of a backup: see restores.BackupOrder.
-	NoFreeze bool   `json:"no_freeze,omitempty"`
-	Job      string `json:"job,omitempty"`
+	// NoFreeze, AllowUnencrypted and Job are of a backup: see restores.BackupOrder.
+	NoFreeze         bool   `json:"no_freeze,omitempty"`
+	AllowUnencrypted bool   `json:"allow_unencrypted,omitempty"`
+	Job              string `json:"job,omitempty"`
 	// Drill and DrillID are of Drill.
 	Drill   *drill.Request `json:"drill,omitempty"`
 	DrillID string         `json:"drill_id,omitempty"`

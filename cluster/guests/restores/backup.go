@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -23,6 +24,7 @@ type BackupOrder struct {
 	Guest, Directory string
 	Raw              bool // raw files instead of the next images of a series
 	NoFreeze         bool
+	AllowUnencrypted bool // although earlier backups were encrypted
 	Planned          bool
 	Job              string // ID for the DiskJob of a stopped guest
 	Operator         string
@@ -122,13 +124,33 @@ func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, erro
 	if err != nil {
 		return nil, fmt.Errorf("create the files of the backup: %w", err)
 	}
-	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a))); err != nil {
+	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a)), d.checkUnencrypted(o, &a)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", refusal.ErrRefused, err), set.Close())
 	}
 	if !o.Raw {
+		set.AvoidDamaged(o.Directory, d.p.Catalog.Backups(&a))
 		set.Stored = func() { d.p.Catalog.Publish(d.p.Tasks.Context(), a.Guest, o.Directory) }
 	}
 	return set, nil
+}
+
+// checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the order allows it.
+func (d *Desk) checkUnencrypted(o BackupOrder, a *pact.Assignment) error {
+	if o.AllowUnencrypted || d.p.Keyring.Keys().Enabled() {
+		return nil
+	}
+	if d.p.Catalog.WasEncrypted(a) {
+		return backups.ErrUnencrypted
+	}
+	if o.Planned {
+		o.Directory = filepath.Dir(o.Directory)
+	}
+	dir, err := d.p.Config.DumpTargets().OpenDir(o.Directory) // backups whose key is missing are not listed
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return backups.CheckNoneEncrypted(dir, a.Guest)
 }
 
 // beginStoppedBackup backs up a stopped guest as a DiskJob: there is no process to report its progress.

@@ -28,11 +28,12 @@ const countTime = 10 * time.Second
 // opened are the disks of an Origin.
 type opened struct {
 	Found
-	disks    map[string]backups.Source // by disks.Name
-	memory   *snapshots.Memory         // nil: none
-	snapshot *snapshots.Reflink        // nil unless the disks are those of one
-	close    func()
-	guest    pact.Assignment // whose present disks they are
+	disks     map[string]backups.Source // by disks.Name
+	memory    *snapshots.Memory         // nil: none
+	snapshot  *snapshots.Reflink        // nil unless the disks are those of one
+	encrypted bool
+	close     func()
+	guest     pact.Assignment // whose present disks they are
 	// path is the directory of a backup or snapshot, in which recordDamage notes what reading has run into.
 	path         string
 	recordDamage func() bool
@@ -210,6 +211,7 @@ func openBackup(dir *os.Root, path, guest string, number int, keys encryption.Ke
 	o.path, o.recordDamage = path, func() bool { return w.RecordDamage(dir) }
 	for name, c := range w.Disks {
 		o.add(name, c)
+		o.encrypted = o.encrypted || c.Encrypted()
 	}
 	return o, nil
 }

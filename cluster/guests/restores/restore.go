@@ -108,6 +108,11 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	if err := d.verifySource(ctx, j, from); err != nil {
 		return err
 	}
+	if from.encrypted && !d.p.Keyring.Keys().Enabled() {
+		if err := d.p.Catalog.NoteEncrypted(ctx, j.Guest); err != nil {
+			return fmt.Errorf("record that the guest's backups were encrypted: %w", err)
+		}
+	}
 	if j.Memory {
 		if err := d.stageMemory(ctx, j, s, from, staged); err != nil {
 			return err

@@ -24,7 +24,7 @@ func (s *Sites) Locations() (all []catalog.Location) {
 	return all
 }
 
-// OnDamage schedules a sweep, so that a damaged copy stops counting as its guest's newest.
+// OnDamage schedules a sweep, so that a damaged or lost copy stops counting as its guest's newest.
 func (s *Sites) OnDamage(p restorepoint.Point) {
 	if p.Kind == restorepoint.SiteCopy {
 		s.depot(p.Site).stale.Store(true)

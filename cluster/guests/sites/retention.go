@@ -114,10 +114,7 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backups.Folder
 		if err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
 			return err
 		}
-		if err := f.RemoveAfter(series, pinned[series]); err != nil {
-			return err
-		}
-		if err := s.p.Catalog.DeletedAfter(ctx, guest, path, pinned[series]); err != nil {
+		if err := s.p.Catalog.Delete(ctx, guest, path, pinned[series], func() error { return f.RemoveAfter(series, pinned[series]) }); err != nil {
 			return err
 		}
 	}

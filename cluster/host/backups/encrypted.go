@@ -124,6 +124,30 @@ func (i *image) verifyUnused() error {
 // ErrRawEncrypted refuses a raw backup.
 var ErrRawEncrypted = errors.New("encryption is enabled, and raw files can't be encrypted: use `pollux guest backup --to`")
 
+// ErrUnencrypted refuses to follow encrypted backups with an unencrypted one.
+var ErrUnencrypted = errors.New("the guest's earlier backups were encrypted, but encryption is off: run `pollux encryption enable`, or pass --allow-unencrypted for the backup, plan or policy")
+
+// CheckNoneEncrypted returns ErrUnencrypted if a directory or its series folders have an encrypted image of a guest.
+func CheckNoneEncrypted(dir *os.Root, guest string) error {
+	return fs.WalkDir(dir.FS(), ".", func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
+		case err != nil || path == ".":
+			return err
+		case e.IsDir() && !strings.HasPrefix(e.Name(), guest+"."):
+			return fs.SkipDir
+		case IsEncryptedName(e.Name()):
+			if m := named.FindStringSubmatch(e.Name()); m != nil && (Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
+				return ErrUnencrypted
+			}
+		}
+		return nil
+	})
+}
+
+// Encrypted reports whether the chain's newest image is encrypted.
+func (c *Chain) Encrypted() bool { return c.images[0].key != "" }
+
 // UseKeys has the set encrypt its images if encryption is enabled. It must be called before anything else.
 func (s *Set) UseKeys(keys func() encryption.Keys) error {
 	if s.keys, s.keysNow = keys(), keys; s.raw && s.keys.Enabled() {

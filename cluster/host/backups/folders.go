@@ -173,8 +173,24 @@ func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) 
 	return good, damage, ctx.Err()
 }
 
+// Blocked reports whether an interrupted backup has left a file in a folder that the storage forbids overwriting.
+func (f Folders) Blocked(name string) bool {
+	entries, _ := fs.ReadDir(f.Dir.FS(), name) // the backup reports errors
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		if series, is := strings.CutSuffix(e.Name(), partial); !is || !f.owns(series) || !e.Type().IsRegular() {
+			return false
+		}
+		file, err := f.Dir.OpenFile(name+"/"+e.Name(), os.O_RDWR|unix.O_NONBLOCK, 0)
+		if err == nil {
+			file.Close()
+		}
+		return errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS)
+	})
+}
+
 // Add makes a folder that comes after all those that List has returned. day is for people: it stands in the name.
-func (f Folders) Add(after []Folder, day string) (string, error) {
+// Reserved names are skipped.
+func (f Folders) Add(after []Folder, day string, reserved ...string) (string, error) {
 	l := label{Owner: f.Owner}
 	if len(after) > 0 {
 		l.Number = after[len(after)-1].number
@@ -182,6 +198,9 @@ func (f Folders) Add(after []Folder, day string) (string, error) {
 	for {
 		l.Number++
 		l.Folder = fmt.Sprintf("%s.%04d.%s", f.Owner.Guest, l.Number, day)
+		if slices.Contains(reserved, l.Folder) {
+			continue
+		}
 		err := f.Dir.Mkdir(l.Folder, 0o700)
 		if err == nil {
 			break
@@ -258,7 +277,7 @@ func (f Folders) RemoveAfter(name string, number int) error {
 	if number > 0 {
 		return nil
 	}
-	if err := dir.RemoveAll(verificationDir); err != nil {
+	if err := dir.RemoveAll(verificationDir); err != nil && !errors.Is(err, fs.ErrPermission) { // WORM storage locks recent results for longer
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
 	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // which ENOTEMPTY is, too

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,5 +90,20 @@ func TestRawFilesAreNamedWhenAllAreComplete(t *testing.T) {
 	has("g-disk0.raw", "g-vars.raw")
 	if got, err := s.Dir.ReadFile("g-disk0.raw"); err != nil || len(got) != 512 || string(bytes.TrimRight(got, "\x00")) != "kept" {
 		t.Errorf("%.20q, %v", got, err)
+	}
+}
+
+func TestResultsThatCannotBeReplaced(t *testing.T) {
+	s := newShelf(t)
+	dir := filepath.Join(s.path, s.fill("day", 1))
+	s.ok(os.MkdirAll(filepath.Join(dir, verificationDir, "g-disk0.1.qcow2.json"), 0o700)) // no file can be renamed over it
+	for round := range 6 {
+		flip(t, filepath.Join(dir, "g-disk0.1.qcow2"), ClusterBytes)
+		_, err := Check(t.Context(), dir, nil, encryption.Keys{})
+		s.ok(err)
+		points, err := Scan(t.Context(), s.Dir, s.path, "g", encryption.Keys{})
+		if err != nil || points[0].Verified.IsZero() || (points[0].Damage != "") != (round%2 == 0) {
+			t.Fatalf("round %d: %+v, %v", round, points, err)
+		}
 	}
 }

@@ -49,6 +49,9 @@ type Set struct {
 
 	keys    encryption.Keys        // when the backup began
 	keysNow func() encryption.Keys // nil without UseKeys
+
+	path    string            // of dir; see AvoidDamaged
+	damaged map[string]string // by restore point ID
 }
 
 type disk struct {
@@ -186,7 +189,7 @@ func (s *Set) Resize(number int, size int64) error {
 		var err error
 		if base, err = openChain(s.dir, s.previous(d), s.keys); err != nil {
 			d.why = err.Error()
-		} else if d.why = cmp.Or(recordedDamage(s.dir, base), fits(base, size), s.otherKey(base)); d.why != "" {
+		} else if d.why = cmp.Or(recordedDamage(s.dir, base), s.listedDamage(base), fits(base, size), s.otherKey(base)); d.why != "" {
 			base.Close()
 			base = nil
 		}

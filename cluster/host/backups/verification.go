@@ -3,17 +3,23 @@ package backups
 import (
 	"crypto/rand"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"sort"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 // The result of an image's last verification is stored beside it, in a file of this folder, so that every host and a
-// later cluster know it. Images themselves never change.
+// later cluster know it. Images themselves never change. Where the file can't be replaced (WORM storage), further
+// results go into numbered files, and the last one counts.
 const verificationDir = ".pollux-verified"
 
 // damageMax limits the description of damage, in bytes.
@@ -25,11 +31,29 @@ type verification struct {
 	Damage string    `json:"damage,omitempty"`
 }
 
-func verificationFile(i *image) string { return verificationDir + "/" + i.name + ".json" }
+func verificationFile(i *image, generation int) string {
+	if generation == 0 {
+		return verificationDir + "/" + i.name + ".json"
+	}
+	return fmt.Sprintf("%s/%s.%d.json", verificationDir, i.name, generation)
+}
+
+// lastGeneration finds the newest of an image's results by binary search: years of weekly ones may exist.
+func lastGeneration(dir *os.Root, i *image) int {
+	isLast := func(n int) bool {
+		_, err := dir.Lstat(verificationFile(i, n+1))
+		return err != nil
+	}
+	limit := 0
+	for !isLast(limit) && limit < 1<<20 {
+		limit = 2*limit + 1
+	}
+	return sort.Search(limit, isLast)
+}
 
 // lastVerification returns the zero value if none is recorded.
 func lastVerification(dir *os.Root, i *image) (v verification) {
-	file, err := dir.OpenFile(verificationFile(i), os.O_RDONLY|unix.O_NONBLOCK, 0)
+	file, err := dir.OpenFile(verificationFile(i, lastGeneration(dir, i)), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return v
 	}
@@ -50,11 +74,42 @@ func recordVerification(dir *os.Root, i *image, damage error) verification {
 	if _, deleted := dir.Lstat(i.name); err != nil || deleted != nil || dir.MkdirAll(verificationDir, 0o700) != nil {
 		return v
 	}
-	temporary := verificationDir + "/" + rand.Text() + partial
-	if create(dir, temporary, append(content, '\n')) != nil || dir.Rename(temporary, verificationFile(i)) != nil {
+	content = append(content, '\n')
+	last := lastGeneration(dir, i)
+	if last == 0 {
+		temporary := verificationDir + "/" + rand.Text() + partial
+		if err = create(dir, temporary, content); err == nil && dir.Rename(temporary, verificationFile(i, 0)) == nil {
+			return v
+		}
 		_ = dir.Remove(temporary)
 	}
+	if next := verificationFile(i, last+1); err == nil {
+		if err := create(dir, next, content); err != nil && !errors.Is(err, fs.ErrExist) {
+			_ = dir.Remove(next) // an empty file would hide the previous result
+		}
+	}
 	return v
+}
+
+// AvoidDamaged keeps the set from building on listed points that are damaged: the directory, which is at path, may
+// not have taken their verification results.
+func (s *Set) AvoidDamaged(path string, listed []restorepoint.Point) {
+	s.path, s.damaged = path, map[string]string{}
+	for _, p := range listed {
+		if p.Damage != "" && !p.Suspect() {
+			s.damaged[p.ID] = p.Damage
+		}
+	}
+}
+
+// listedDamage returns what the catalog knows to be wrong with a chain; "" if nothing.
+func (s *Set) listedDamage(c *Chain) string {
+	for _, i := range c.images {
+		if damage := s.damaged[i.id(s.path)]; damage != "" {
+			return damage
+		}
+	}
+	return ""
 }
 
 // recordedDamage returns what an earlier verification found wrong with a chain; "" if nothing.

@@ -64,7 +64,7 @@ func (s *State) Decide(f Facts) Step {
 
 // due says that a new round has to begin.
 func (s *State) due(now time.Time) bool {
-	return s.Ordered || !s.unchanged && s.times.Due(latest(now, s.Plan.Since, s.Round), now)
+	return s.Ordered || s.replacementDue(now) || !s.unchanged && s.times.Due(latest(now, s.Plan.Since, s.Round), now)
 }
 
 // retry is when the round's next attempt begins; zero: it has none.

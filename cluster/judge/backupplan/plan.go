@@ -55,6 +55,8 @@ type Plan struct {
 	Host string `json:"host,omitempty"`
 	// OverdueAfterSeconds is how long after its time a backup has to be whole.
 	OverdueAfterSeconds int64 `json:"overdue_after_seconds,omitempty"`
+	// AllowUnencrypted permits unencrypted backups of a guest whose earlier ones were encrypted.
+	AllowUnencrypted bool `json:"allow_unencrypted,omitempty"`
 }
 
 // Complete gives a plan the defaults for what it leaves out, and says what is wrong with it.
@@ -138,6 +140,8 @@ type State struct {
 	times schedule.Schedule
 	// unchanged says that the guest has not run since its last planned backup. More would only push older ones out.
 	unchanged bool
+	// lost says that its last planned backup is missing.
+	lost bool
 }
 
 // Read makes the state of a guest of its documents. What can't be read, or is about an earlier guest of its name, counts as absent.

@@ -16,7 +16,7 @@ const errorMax = 1000
 // Record is what has come of the backups of a guest.
 type Record struct {
 	Created uint64  `json:"created"`        // of the guest
-	Last    *Backup `json:"last,omitempty"` // the last good one, planned or not
+	Last    *Backup `json:"last,omitempty"` // planned or not; see State.WithCatalog
 	// HadCalendar says that a plan of the guest has had a Calendar. Its backups outlive that plan.
 	HadCalendar bool `json:"had_calendar,omitempty"`
 
@@ -29,7 +29,7 @@ type Record struct {
 	Failure *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
 	// Undeleted says why old backups are still there.
 	Undeleted string `json:"undeleted,omitempty"`
-	// NewSeries says that the next backup has to be a full one. Renewed is when damage last started one out of schedule.
+	// NewSeries says that the next backup has to be a full one. Renewed is when damage or loss last started one.
 	NewSeries bool      `json:"new_series,omitempty"`
 	Renewed   time.Time `json:"renewed,omitzero"`
 	// Mounts has, by host, the mount point that the plan's directory is expected on.
@@ -74,6 +74,9 @@ func (r *Record) Holds(c Claim) bool {
 // Begin notes that a host makes an attempt.
 func (s *State) Begin(host string, now time.Time) Claim {
 	if s.due(now) {
+		if s.lost && !s.Ordered {
+			s.Renewed = now
+		}
 		s.Round, s.Ordered, s.Failed = now, false, 0
 	}
 	s.Claim = &Claim{Host: host, Began: now}

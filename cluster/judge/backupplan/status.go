@@ -64,7 +64,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 // Next is when the next attempt of a guest with a plan begins, or should have begun.
 func (s *State) Next(now time.Time) time.Time {
 	from := latest(now, s.Plan.Since, s.Round)
-	if s.Ordered || from.IsZero() {
+	if s.Ordered || s.replacementDue(now) || from.IsZero() {
 		return s.times.In(now.Truncate(time.Second))
 	}
 	next := s.times.Next(from)

@@ -79,11 +79,14 @@ type Point struct {
 	Offsite bool   `json:"offsite,omitempty"`
 	Bytes   int64  `json:"bytes"` // of its own files
 
+	// Expires is when a snapshot is deleted. Other points have it only once their deletion has begun.
 	Expires time.Time `json:"expires,omitzero"`
 	// Verified is when all its data, with that of its parents, was last read back.
 	Verified     time.Time `json:"verified,omitzero"`
 	Damage       string    `json:"damage,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`
+	// Recorded is Verified according to the files at the last scan. It lags behind on storage that takes no new results.
+	Recorded time.Time `json:"recorded,omitzero"`
 	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
 	Encrypted  bool   `json:"encrypted,omitempty"`
 	MissingKey string `json:"missing_key,omitempty"`

@@ -11,8 +11,10 @@ import (
 const (
 	// VerifyInterval is how often stored points are read back.
 	VerifyInterval = 7 * 24 * time.Hour
-	// missingRetention is how long a missing point stays listed. Its file server may come back.
-	missingRetention = 7 * 24 * time.Hour
+	// MissingRetention is how long a missing point stays listed. Its file server may come back.
+	MissingRetention = 7 * 24 * time.Hour
+	// deletionTimeout is how long after the start of its deletion a point may disappear without being missed.
+	deletionTimeout = time.Hour
 )
 
 // NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
@@ -58,7 +60,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 				listed[i].MissingKey = f.MissingKey
 			}
 		case exists && f.ID == p.ID:
-			listed[i] = p.seen(f, s.Host)
+			listed[i] = p.seen(f, s.Host, now)
 			delete(found, at)
 		case exists && here && f.Time.IsZero(): // no header is readable, so its ID is unknown
 			listed[i].Damage = f.Damage
@@ -69,7 +71,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 	}
 	for _, f := range s.Found {
 		if _, unlisted := found[slot{f.Directory, f.Number}]; unlisted && s.Adopt(f) {
-			f.Hosts = []string{s.Host}
+			f.Hosts, f.Recorded = []string{s.Host}, f.Verified
 			listed = append(listed, f)
 		}
 	}
@@ -77,7 +79,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 }
 
 // seen returns the listed point p as a host has now found it.
-func (p Point) seen(f Point, host string) Point {
+func (p Point) seen(f Point, host string, now time.Time) Point {
 	switch {
 	case !p.MissingSince.IsZero():
 		f.Hosts = []string{host}
@@ -89,7 +91,10 @@ func (p Point) seen(f Point, host string) Point {
 	if p.Kind == SiteCopy {
 		f.Kind, f.Site = p.Kind, p.Site
 	}
-	if f.Verified.IsZero() { // a read-only directory keeps no verification results
+	if p.Deleting() && now.Sub(p.Expires).Abs() < deletionTimeout {
+		f.Expires = p.Expires
+	}
+	if f.Recorded = f.Verified; p.outdates(f.Recorded) {
 		f.Verified = p.Verified
 		if !p.Verified.IsZero() {
 			f.Damage = cmp.Or(f.Damage, p.Damage)
@@ -98,9 +103,18 @@ func (p Point) seen(f Point, host string) Point {
 	return f
 }
 
+// outdates reports whether the listed verification result is newer than one that a scan has found beside the images.
+func (p Point) outdates(recorded time.Time) bool {
+	unrecorded := !p.Verified.Equal(p.Recorded)
+	return recorded.IsZero() || unrecorded && (recorded.Equal(p.Recorded) || p.Damage != "" && recorded.Before(p.Verified))
+}
+
+// Deleting reports whether retention has begun to delete a backup or a site copy.
+func (p Point) Deleting() bool { return p.Name == "" && !p.Expires.IsZero() }
+
 // without returns the point after a host has lost it. The last host stays named.
 func (p Point) without(host string, now time.Time) Point {
-	if len(p.Hosts) > 1 {
+	if len(p.Hosts) > 1 && !p.Deleting() {
 		p.Hosts = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return h == host })
 	} else if p.MissingSince.IsZero() {
 		p.MissingSince = now
@@ -108,7 +122,7 @@ func (p Point) without(host string, now time.Time) Point {
 	return p
 }
 
-// Expire removes hosts that have left the cluster, and points that have long been missing.
+// Expire removes hosts that have left the cluster, and points that were deleted or have long been missing.
 func Expire(listed []Point, isMember func(host string) bool, now time.Time) []Point {
 	for i, p := range listed {
 		for _, host := range p.Hosts {
@@ -117,5 +131,7 @@ func Expire(listed []Point, isMember func(host string) bool, now time.Time) []Po
 			}
 		}
 	}
-	return slices.DeleteFunc(listed, func(p Point) bool { return !p.MissingSince.IsZero() && now.Sub(p.MissingSince) > missingRetention })
+	return slices.DeleteFunc(listed, func(p Point) bool {
+		return !p.MissingSince.IsZero() && (p.Deleting() || now.Sub(p.MissingSince) > MissingRetention)
+	})
 }

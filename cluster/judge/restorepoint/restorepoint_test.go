@@ -127,7 +127,7 @@ func TestScansOfTwoHosts(t *testing.T) {
 	expect("x[b a]damaged ")
 	listed = Expire(listed, func(string) bool { return false }, noon)
 	expect("x[a]missing ")
-	listed = Expire(listed, func(string) bool { return false }, noon.Add(missingRetention+1))
+	listed = Expire(listed, func(string) bool { return false }, noon.Add(MissingRetention+1))
 	expect("")
 }
 
@@ -141,5 +141,51 @@ func TestSuperseded(t *testing.T) {
 	}
 	if points[1].Status = Damaged; Superseded(points, "a", "old") {
 		t.Error("by a damaged one")
+	}
+}
+
+func TestLost(t *testing.T) {
+	gone := func(p *Point) { p.MissingSince = noon.Add(5 * time.Hour) }
+	manual := func(p *Point) { p.Directory = "/b" }
+	damaged := func(p *Point) { p.Damage = "rot" }
+	for name, c := range map[string]struct {
+		points []Point
+		want   int
+	}{
+		"an old chain":              {[]Point{point("x", 0, gone), point("y", 1)}, 1},
+		"a renamed folder":          {[]Point{point("x", 0, gone), point("y", 0)}, 0},
+		"a replaced damaged chain":  {[]Point{point("x", 0, gone, damaged), point("y", 1)}, 0},
+		"overwritten, then renamed": {[]Point{point("x", 0, gone, damaged), point("y", 6)}, 1},
+		"an old manual backup":      {[]Point{point("x", 0, gone, manual), point("y", 1, manual)}, 0},
+		"the newest manual backup":  {[]Point{point("x", 0, manual), point("y", 1, gone, manual)}, 1},
+		"another guest's":           {[]Point{point("x", 0, gone, status(OtherGuest))}, 0},
+		"its host is down":          {[]Point{point("x", 0, status(Unavailable))}, 0},
+	} {
+		if got := Lost(c.points); len(got) != c.want {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// Read-only storage keeps showing an old result. Only a later one replaces what the catalog knows.
+func TestUnrecordedVerification(t *testing.T) {
+	for _, damage := range []string{"", "rot"} {
+		var listed []Point
+		scan := func(recorded time.Time) Point {
+			found := point("x", 0, func(p *Point) { p.Verified = recorded })
+			listed = Scan{Host: "a", Directory: "/b", Found: []Point{found}, Adopt: func(Point) bool { return true }}.Apply(listed, noon)
+			return listed[0]
+		}
+		old := noon.Add(-2 * VerifyInterval)
+		scan(old)
+		listed[0].Verified, listed[0].Damage = noon, damage
+		for range 2 {
+			if p := scan(old); p.Damage != damage || p.NeedsVerification(noon) {
+				t.Errorf("the old result has won: %+v", p)
+			}
+		}
+		if p := scan(noon.Add(time.Hour)); p.Damage != "" {
+			t.Errorf("after a repair: %+v", p)
+		}
 	}
 }

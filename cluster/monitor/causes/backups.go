@@ -51,3 +51,14 @@ func damagedPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alar
 	}
 	return found
 }
+
+// lostPoints raises one alarm for each guest whose restore points have disappeared.
+func lostPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) {
+	for _, guest := range slices.Sorted(maps.Keys(byGuest)) {
+		points := byGuest[guest]
+		text := fmt.Sprintf("guest %s has missing restore points (%d): %s", guest, len(points), plain.Text(points[len(points)-1].Problem()))
+		remedy := fmt.Sprintf("mount the storage or find out who removed the files; `pollux guest restore-points %s` lists what is left", plain.Shell(guest))
+		found = append(found, raise(alarms.Alarm{Code: alarms.RestorePointMissing, Guest: guest}, text, remedy))
+	}
+	return found
+}

@@ -18,7 +18,7 @@ var StartBackup = declare(Declaration{
 	Aliases: aliases{"backup-series": logged("back up", "began to back up", "{guest}[ to {path}]", opinfo.Data|opinfo.Exception|opinfo.Forwarded)},
 }, func(c *call, q *console.BackupRequest, out *console.BackupBegun) (action, error) {
 	host, err := c.Control.CheckBackup(c.name, q.Directory, q.Host)
-	o := orders.Order{Path: q.Directory, NoFreeze: q.NoFreeze}
+	o := orders.Order{Path: q.Directory, NoFreeze: q.NoFreeze, AllowUnencrypted: q.AllowUnencrypted}
 	if q.Series {
 		c.what = orders.BackupSeries
 	} else if c.d.Keyring().Keys().Enabled() {

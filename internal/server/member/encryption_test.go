@@ -89,6 +89,20 @@ func TestEncryptedBackups(t *testing.T) {
 	fresh.ok(fresh.client.AddEncryptionKey(ctx, next))
 	fresh.does(fresh.client.Restore(ctx, "g", restore))
 	fresh.diskHolds("g", "disk 0 of "+last.Host)
+
+	// A cluster that only reads with the key writes no plaintext, in any directory, until it is told to.
+	off := newLoneSite(t, "o")
+	off.eventually("the key is added", func() bool { return second(off.client.AddEncryptionKey(ctx, next)) == nil })
+	off.does(off.client.Restore(ctx, "g", console.RestoreRequest{Directory: last.Directory}))
+	plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: off.plans, When: "every 1h"}}
+	says(t, "a plan", second(off.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "--allow-unencrypted")
+	for _, allow := range []bool{false, true} {
+		begun, err := off.client.Backup(ctx, "g", console.BackupRequest{Directory: off.plans, Series: true, AllowUnencrypted: allow})
+		off.ok(nil, err)
+		if failure := off.ends(begun.Job); strings.Contains(failure, "--allow-unencrypted") == allow || (filesWith("disk 0 of", off.plans) != nil) != allow {
+			t.Errorf("allowed %t: %q", allow, failure)
+		}
+	}
 }
 
 func TestEncryptedSiteCopies(t *testing.T) {
@@ -145,6 +159,12 @@ func TestBackupsContinueBesideALockedChain(t *testing.T) {
 	p.ok(nil, lost.Public()[0].Write(&locked, func(io.Writer) error { return nil }))
 	p.ok(nil, os.WriteFile(images[0]+".age", locked.Bytes(), 0o600))
 	p.ok(nil, os.Remove(images[0]))
+	p.run()
+	p.sees("plaintext is refused", func(b *console.Backups) bool {
+		return b.Failing() && strings.Contains(b.Failure.Error, "--allow-unencrypted")
+	})
+	plan.AllowUnencrypted = true
+	p.ok(p.set(plan))
 	backUp("0002", 1)
 	backUp("0002", 2)
 	backUp("0003", 1)

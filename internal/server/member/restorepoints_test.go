@@ -78,6 +78,62 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	says(t, "a damaged newest backup", second(p.w.client.Restore(t.Context(), "g", request)), console.CodeRefused, "next older one is backup "+points[1].ID)
 }
 
+func TestVanishedBackupsOfAStoppedGuest(t *testing.T) {
+	t.Parallel()
+	p := newPlanned(t)
+	p.w.halts("g")
+	for _, m := range []*machine{p.a, p.b} {
+		p.ok(nil, os.WriteFile(filepath.Join(m.cfg.GuestDir("g"), "disk0.raw"), make([]byte, spec().Disks[0].SizeBytes), 0o600))
+	}
+	rename := func(from, to string) {
+		p.ok(nil, os.Rename(from, to))
+		p.ok(p.w.client.ScanBackups(t.Context(), "g", console.ScanRequest{Directory: p.dir}))
+	}
+	p.run()
+	first := p.made("0001", 1).Directory + "/g-disk0.1.qcow2"
+	rename(first, first+".locked")
+	replacement := p.made("0002", 1).Directory
+	p.w.siteAlarm(alarms.RestorePointMissing, "/g.0001.")
+
+	rename(replacement, p.dir+"/hidden")
+	p.sees("none is left, and no further one starts today", func(b *console.Backups) bool { return b.Last == nil && !b.Wanted })
+	rename(first+".locked", first)
+	p.made("0001", 1)
+	rename(p.dir+"/hidden", replacement)
+	p.made("0002", 1)
+	p.w.eventually("the alarm clears", func() bool {
+		all, err := p.w.client.Alarms(t.Context())
+		return err == nil && !strings.Contains(fmt.Sprint(all), alarms.RestorePointMissing)
+	})
+}
+
+// The directory takes no verification results, so only the catalog knows of the damage.
+func TestNoBackupBuildsOnListedDamage(t *testing.T) {
+	t.Parallel()
+	a, ctx, s := newLoneSite(t, "a"), t.Context(), spec()
+	s.Hosts = []string{"a"}
+	a.make("g", s, runsOn("a"))
+	backUp := func(dir string) {
+		a.eventually("a backup begins", func() bool {
+			return second(a.client.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true})) == nil
+		})
+	}
+	backUp(a.plans)
+	a.points(restorepoint.Good)
+	image, err := os.ReadFile(a.plans + "/g-disk0.1.qcow2")
+	a.ok(nil, err)
+	image[backups.ClusterBytes]++
+	a.ok(nil, os.WriteFile(a.depot+"/g-disk0.1.qcow2", image, 0o600))
+	a.ok(nil, os.WriteFile(a.depot+"/.pollux-verified", nil, 0o600))
+	a.ok(a.client.ScanBackups(ctx, "g", console.ScanRequest{Directory: a.depot}))
+	a.siteAlarm(alarms.RestorePointDamaged, a.depot)
+	backUp(a.depot)
+	a.eventually("a full backup follows", func() bool {
+		list, err := a.client.RestorePoints(ctx, "g")
+		return err == nil && len(list.Points) == 3 && list.Points[2].Parent == "" && list.Points[2].Status == restorepoint.Good
+	})
+}
+
 // Restore points stay usable when hosts change, are listed while their host is down, and belong to one guest.
 func TestRestorePointsFollowTheGuest(t *testing.T) {
 	t.Parallel()

@@ -87,6 +87,7 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 		When: q.text("when"), Zone: q.text("zone"), Directory: q.text("directory"), Host: q.text("host"),
 		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
 		Check: q.Get("check") == readBack, NoFreeze: hasPlan(g) && g.Backups.Plan.NoFreeze,
+		AllowUnencrypted: hasPlan(g) && g.Backups.Plan.AllowUnencrypted,
 	}}
 }
 
