@@ -262,12 +262,12 @@ func TestManyClientsShareAnEpoch(t *testing.T) {
 	}
 }
 
-func TestLockstepEpochsGetOlderButNoLarger(t *testing.T) {
+func TestLockstepEpochsGetOlderAndLarger(t *testing.T) {
 	for _, c := range []struct {
 		age   time.Duration
 		dirty int
 		ends  bool
-	}{{time.Second, 999, false}, {comparedAges * time.Second, 999, true}, {time.Millisecond, 1000, true}} {
+	}{{time.Second, 1999, false}, {comparedAges * time.Second, 999, true}, {time.Millisecond, 2000, true}} {
 		p := New(Limits{InFlight: 3, DirtyBudget: 1000, MaxEpoch: time.Second}, 0)
 		f := Facts{Replica: Follows, Gated: true, Compared: true}
 		if p.Measured(f, c.dirty, c.age); p.NeedsPause(f) != c.ends {
