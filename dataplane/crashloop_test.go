@@ -8,7 +8,7 @@ import (
 
 func TestCrashLoopDetection(t *testing.T) {
 	type boot struct {
-		seconds time.Duration
+		seconds int
 		crashed bool
 	}
 	repeat := func(n int, boots ...boot) []boot { return slices.Repeat(boots, n) }
@@ -31,7 +31,7 @@ func TestCrashLoopDetection(t *testing.T) {
 		var l crashLoop
 		var now time.Duration
 		for _, b := range c.boots {
-			now += b.seconds * time.Second
+			now += time.Duration(b.seconds) * time.Second
 			l.reset(b.crashed, now, resetPauseMax)
 			now += resetPauseMax
 		}
