@@ -10,7 +10,7 @@ import (
 )
 
 func TestEveryTransitionIsATask(t *testing.T) {
-	steady := []string{health.Stopped, health.Suspended, health.Solo, health.Protected, health.Mirrored, health.Unprotected, health.Down, health.Lost, health.Unknown}
+	steady := []string{health.Stopped, health.Suspended, health.Solo, health.Protected, health.Mirrored, health.Unprotected, health.Crashed, health.Down, health.Lost, health.Unknown}
 	guests := []Guest{{Move: &move.Status{From: "b", To: "c", Hosts: []string{"a", "b", "c"}}}} // for maintenance
 	for _, state := range health.States {
 		guests = append(guests, Guest{Health: health.Health{State: state}})
