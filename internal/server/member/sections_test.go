@@ -101,6 +101,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"fencing.hosts":                 map[string]config.FenceDevice{"b": {Agent: "/bin/false", Action: "off", Timeout: config.Duration(time.Second), Retries: &retries}},
 		"fencing.watchdog":              file("watchdog"), // it takes what it is fed
 		"network.probe":                 map[string]netip.Addr{"lan": netip.MustParseAddr("127.0.0.1")},
+		"network.skip_peer_test":        []string{"lan/20"},
 		"timeouts.stream_heartbeat":     config.Duration(50 * time.Millisecond),
 		// Nobody logs in, so neither is asked.
 		"login.ldap.urls":         []string{"ldaps://127.0.0.1:1"},
