@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"io"
+	"mime"
 	"mime/quotedprintable"
 	"net"
 	"net/mail"
@@ -119,8 +120,12 @@ func (n *night) gotMail(texts ...string) string {
 		if m.Header.Get("Content-Transfer-Encoding") == "quoted-printable" {
 			body = quotedprintable.NewReader(body)
 		}
-		b, _ := io.ReadAll(body) // the end of the last line is the next mail's
-		text := m.Header.Get("Subject") + "\n\n" + string(b)
+		b, _ := io.ReadAll(body)                                                    // the end of the last line is the next mail's
+		subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject")) // a shortened one is not ASCII
+		if err != nil {
+			n.Fatal(err)
+		}
+		text := subject + "\n\n" + string(b)
 		n.Logf("%6.1f s  A MAIL: %s", time.Since(n.began).Seconds(), text)
 		missing := false
 		for _, want := range texts {
@@ -139,7 +144,7 @@ func (n *night) losesAHost(ctx context.Context) (link string) {
 	n.must("the plug of a is pulled", n.machines["a"].powerCut())
 	n.answers(ctx)
 	n.Logf("the clients had no answer for %.1f s", n.recorder.LongestSilence(began, n.recorder.Now()).Duration().Seconds())
-	// The subject names the first alarm, which may be the cause.
+	// The subject names the incident.
 	text := n.gotMail("Pollux: ACT NOW: ", "guest ehr is not protected", "Now: Guest ehr would not survive the loss of host b")
 	found := regexp.MustCompile(`Page: +(https://\S+)`).FindStringSubmatch(text)
 	if found == nil {
