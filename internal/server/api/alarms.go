@@ -9,8 +9,15 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// noteMax bounds what somebody may say about an alarm, in bytes.
+// noteMax bounds what somebody may say about an alarm or an incident, in bytes.
 const noteMax = 1000
+
+func checkAcknowledgementNote(note string) error {
+	if len(note) > noteMax {
+		return console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(note), noteMax)
+	}
+	return nil
+}
 
 func (s *Server) alarms(r *http.Request) (any, error) {
 	v, err := s.viewFor(r)
@@ -33,8 +40,8 @@ var AcknowledgeAlarm = declare(Declaration{
 	Roles: staff, Level: 2,
 	Audit: logged("acknowledge", "acknowledged", "an alarm[ {alarm}][ with the note {note}]", 0),
 }, func(c *call, q *console.AcknowledgeRequest, a *console.Alarm) (_ action, err error) {
-	if len(q.Note) > noteMax {
-		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), noteMax)
+	if err := checkAcknowledgementNote(q.Note); err != nil {
+		return nil, err
 	}
 	*a, err = c.findAlarm(c.r)
 	return func() error {

@@ -114,8 +114,8 @@ var AcknowledgeIncident = declare(Declaration{
 	Roles: staff,
 	Audit: logged("acknowledge", "acknowledged", "an incident[ {id}][ with the note {note}]", 0),
 }, func(c *call, q *console.AcknowledgeRequest, i *console.Incident) (_ action, err error) {
-	if len(q.Note) > noteMax {
-		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), noteMax)
+	if err := checkAcknowledgementNote(q.Note); err != nil {
+		return nil, err
 	}
 	if *i, err = c.findIncident(c.r); err != nil || i.Acknowledged != nil {
 		return nil, err
