@@ -12,6 +12,9 @@ import (
 // DiskJob is a restore, a revert, a clone or a snapshot that a host is busy with, or has ended within the last hour.
 type DiskJob = hostinfo.DiskJob
 
+// LostRange is a part of a disk that a salvage could not restore.
+type LostRange = hostinfo.LostRange
+
 // Snapshot is a guest's disks as of a moment, and perhaps its memory, on one of its hosts.
 type Snapshot = hostinfo.Snapshot
 
@@ -46,6 +49,8 @@ type RestoreRequest struct {
 	Confirm  string `json:"confirm,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Salvage restores a damaged point with zeros for what is lost, which its DiskJob lists. It implies DisksOnly.
+	Salvage bool `json:"salvage,omitempty"`
 }
 
 // SnapshotRequest makes a snapshot: POST /api/v1/guests/{name}/snapshot. It does not wait for it.
@@ -102,6 +107,8 @@ type DiskJobBegun struct {
 	// GivenUp is what is lost by it.
 	GivenUp  []string `json:"given_up,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Lost is that of the finished DiskJob. Only a command that has waited for it sets it.
+	Lost []LostRange `json:"lost,omitempty"`
 }
 
 // Snapshots is the answer to GET /api/v1/guests/{name}/snapshots.

@@ -43,7 +43,7 @@ var kinds = map[audit.Kind]func(*event) string{
 	audit.GuestExport: form("the disk export of {guest} on {member} ended[: {reason:text}]"),
 	audit.GuestSuspend: unlessError("the memory of the suspended {guest} was written to {path} on {member}",
 		"the memory of the suspended {guest} could not be written on {member}"),
-	audit.GuestRestore: unlessError("the disks of {guest} were written on {member}[ from {from}][, by a {what}]", "the disks of {guest} could not be written on {member}[ from {from}][, by a {what}]"),
+	audit.GuestRestore: unlessError("the disks of {guest} were written on {member}[ from {from}][, by a {what}][; {lost_bytes} damaged bytes were replaced with zeros]", "the disks of {guest} could not be written on {member}[ from {from}][, by a {what}]"),
 	audit.GuestDevice: by("outcome", map[string]string{
 		"":       "{guest} has {device:text} ready on {member}[, for slot {slot}]",
 		"closed": "{guest} released {device:text} on {member}",

@@ -32,14 +32,22 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a pact.Assi
 			points[i] = points[i].WithStatus(r.p.tells)
 		}
 	}
+	for i, point := range points {
+		if w.From.Salvage && point.Status == restorepoint.Damaged {
+			point.Damage = ""
+			points[i] = point.WithStatus(r.p.tells)
+		}
+	}
 	_, exists := r.p.Node.Guest(w.From.Guest)
 	request := restorepoint.Request{ID: w.From.Point, Directory: w.From.Directory, Number: w.From.Backup, At: w.At, Host: w.Host, UnknownOwner: !exists}
 	point, warnings, err := request.Select(points)
 	if err != nil {
 		return nil, refuse(err)
 	}
-	p.Warnings = append(p.Warnings, warnings...)
-	if p.From = (restores.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name}); point.Name == "" {
+	if p.Warnings = append(p.Warnings, warnings...); w.From.Salvage {
+		p.Warnings = append(p.Warnings, "damaged blocks are replaced with zeros: check the guest's file systems and databases before you use them")
+	}
+	if p.From = (restores.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name, Salvage: w.From.Salvage}); point.Name == "" {
 		p.From.Directory, p.From.Backup = point.Directory, point.Number
 	}
 	if w.Host != "" {

@@ -76,6 +76,7 @@ func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.
 				for _, n := range i.Notes {
 					fmt.Fprintln(w, "note:", n)
 				}
+				showLost(w, i.Lost)
 			})
 		},
 	})
@@ -111,6 +112,7 @@ data that looks like another format.`, 2,
 		})
 	cmd.Flags().StringVar(&o.format, "format", "", "image format (default: detect)")
 	cmd.Flags().IntVar(&o.image.Number, "number", 0, "number of the disk in an OVA, from 0")
+	salvageFlag(cmd, &o.image.Salvage)
 	virtioWinFlag(cmd.Flags(), &iso)
 	o.force(cmd)
 	return p.withKeys(cmd, &o.image.Keys)

@@ -98,6 +98,7 @@ guest with its own identity is created alongside the original.`,
 	cmd.Flags().BoolVar(&r.DisksOnly, "disks-only", false, "do not restore a snapshot's memory")
 	cmd.Flags().IntVar(&r.Backup, "backup", 0, "backup number, as in its file names (default: the newest)")
 	cmd.Flags().StringVar(&r.As, "as", "", "restore to a new guest with this name and leave the original unchanged")
+	salvageFlag(cmd, &r.Salvage)
 	r.flags(cmd, true, true)
 	return p.withOutput(cmd)
 }
@@ -182,6 +183,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 		for _, note := range b.Notes {
 			fmt.Fprintln(w, note)
 		}
+		showLost(w, b.Lost)
 		if r.DryRun {
 			fmt.Fprintln(w, strings.Join(append(b.GivenUp, needs(b)), "\n"))
 			return
@@ -253,6 +255,7 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 		case i >= 0 && all[i].Error != "":
 			return errors.New(all[i].Error)
 		case i >= 0 && all[i].Done:
+			b.Lost = all[i].Lost
 			return nil
 		case i >= 0:
 			heard, step = time.Now(), " (it "+all[i].Step+")"
@@ -280,5 +283,16 @@ func showDiskJobs(w io.Writer, jobs []console.DiskJob) {
 		case !j.Done:
 			fmt.Fprintf(w, "a %s for %s on %s %s (%d%%)\n", j.Kind, j.Guest, j.Host, j.Step, j.Percent())
 		}
+		showLost(w, j.Lost)
+	}
+}
+
+func salvageFlag(cmd *cobra.Command, salvage *bool) {
+	cmd.Flags().BoolVar(salvage, "salvage", false, "replace damaged blocks of the restore point with zeros, and list them")
+}
+
+func showLost(w io.Writer, lost []console.LostRange) {
+	for _, r := range lost {
+		fmt.Fprintln(w, "damaged:", r)
 	}
 }

@@ -54,6 +54,8 @@ type Origin struct {
 	Snapshot  string `json:"snapshot,omitempty"`
 	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
 	Point string `json:"point,omitempty"`
+	// Salvage reads zeros where the backup or snapshot is damaged.
+	Salvage bool `json:"salvage,omitempty"`
 }
 
 // Order is an operator's, to the host that has to carry it out.

@@ -126,6 +126,8 @@ func (d *Desk) end(j *job, err error) {
 	}
 	if err != nil {
 		detail["error"] = err.Error()
+	} else if lost := j.now().Lost; lost != nil {
+		detail["lost_ranges"], detail["lost_bytes"] = lost, lostBytes(lost)
 	}
 	d.p.Records.Note(kind, j.Guest, 0, detail)
 	index := d.p.Node.Applied()

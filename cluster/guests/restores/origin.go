@@ -132,6 +132,9 @@ func (d *Desk) open(from Origin) (*opened, error) {
 		o.close()
 		return nil, fmt.Errorf("restore point %s has been replaced by another one: choose again from the list", plain.Shell(from.Point))
 	}
+	if err == nil && from.Salvage && o.path != "" {
+		return o, o.salvage()
+	}
 	return o, err
 }
 

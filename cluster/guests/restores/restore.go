@@ -106,7 +106,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		return err
 	}
 	if err := d.verifySource(ctx, j, from); err != nil {
-		return err
+		return suggestSalvage(err)
 	}
 	if from.encrypted && !d.p.Keyring.Keys().Enabled() {
 		if err := d.p.Catalog.NoteEncrypted(ctx, j.Guest); err != nil {
@@ -121,7 +121,8 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	j.step(hostinfo.StepWriteDisks)
 	err = from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
 	d.reportDamage(ctx, j.From.Guest, from)
-	return err
+	j.set(func(t *hostinfo.DiskJob) { t.Lost = from.lost() })
+	return suggestSalvage(err)
 }
 
 // propose asks the cluster to accept staged disks. A host that is not among the guest's joins them first, and another

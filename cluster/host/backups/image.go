@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -139,25 +140,6 @@ func (i *image) table(part int) (*table, error) {
 	return i.now, nil
 }
 
-// cluster reads a cluster that the image has.
-func (i *image) cluster(t *table, k int64, to []byte) error {
-	e := t.entry(k)
-	if e&isZero != 0 {
-		clear(to)
-		return nil
-	}
-	at := int64(e & place)
-	if err := i.read(to, at); err != nil {
-		i.damage = fmt.Errorf("%s: %w", i.name, err)
-		return i.damage
-	}
-	if sum := sumOf(to); string(sum[:]) != string(t.sum(k)) {
-		i.damage = fmt.Errorf("%s: %w: checksum mismatch in the data at byte %d", i.name, ErrDamaged, at)
-		return i.damage
-	}
-	return nil
-}
-
 // verify reads all that the image has, and compares it with its sums. tell hears of each cluster of data.
 func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 	b := make([]byte, ClusterBytes)
@@ -178,7 +160,7 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			if err := i.cluster(t, k, b); err != nil {
+			if err := i.readData([]location{{i, int64(t.entry(k) & place), [sumBytes]byte(t.sum(k))}}, b); err != nil {
 				return err
 			}
 			tell(ClusterBytes)
@@ -188,8 +170,13 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 	return i.verifyUnused()
 }
 
-// Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is read by one goroutine at a time.
-type Chain struct{ images []*image } // the newest first
+// Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is a Source.
+type Chain struct {
+	images []*image // the newest first
+
+	mu   sync.Mutex    // also guards the tables and the damage of the images
+	maps []*clusterMap // the most recently used first
+}
 
 // Open opens a backup: an image, and those before it, which lie beside it. The error is ErrNoBackup where the image is of somebody else.
 func Open(path string, keys encryption.Keys) (*Chain, error) {
@@ -271,33 +258,6 @@ func (c *Chain) Files() []*os.File {
 	return all
 }
 
-// find finds the newest image that has a cluster; nil: none has, and the disk has zeros there.
-func (c *Chain) find(n int64) (*image, *table, error) {
-	for _, i := range c.images {
-		t, err := i.table(int(n / perTable))
-		if err != nil {
-			return nil, nil, err
-		}
-		if t != nil && t.entry(n%perTable) != 0 {
-			return i, t, nil
-		}
-	}
-	return nil, nil, nil
-}
-
-// cluster reads a cluster of the disk.
-func (c *Chain) cluster(n int64, to []byte) error {
-	i, t, err := c.find(n)
-	if err != nil {
-		return err
-	}
-	if i == nil {
-		clear(to)
-		return nil
-	}
-	return i.cluster(t, n%perTable, to)
-}
-
 // sums is the newest table for a part of the disk, whose sums are those of all clusters there; nil: the disk has zeros there.
 func (c *Chain) sums(part int) (*table, error) {
 	for _, i := range c.images {
@@ -308,32 +268,15 @@ func (c *Chain) sums(part int) (*table, error) {
 	return nil, nil
 }
 
-// ReadAt reads from the disk. An error says which image is damaged.
-func (c *Chain) ReadAt(p []byte, off int64) (n int, err error) {
-	if off < 0 {
-		return 0, fmt.Errorf("read from a backup at %d", off)
-	}
-	b := make([]byte, ClusterBytes)
-	for n < len(p) {
-		at := off + int64(n)
-		if at >= c.Size() {
-			return n, io.EOF
-		}
-		if err := c.cluster(at/ClusterBytes, b); err != nil {
-			return n, err
-		}
-		n += copy(p[n:min(int64(len(p)), c.Size()-off)], b[at%ClusterBytes:])
-	}
-	return n, nil
-}
-
-// NextData is the first place from at on where the disk may have data, or its end.
+// NextData is the first place from at on where the disk may have data, or its end. With an error, it is where the search has failed.
 func (c *Chain) NextData(at int64) (int64, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for at < c.Size() {
 		n := at / ClusterBytes
 		part := int(n / perTable)
 		if t, err := c.sums(part); err != nil {
-			return 0, err
+			return at, err
 		} else if t == nil {
 			at = int64(part+1) * perTable * ClusterBytes
 			continue

@@ -8,11 +8,9 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
 )
 
-// Source is a disk that nobody writes to: a Chain, or a Raw file.
+// Source is a disk that nobody writes to: a Chain, or a Raw file. It is safe for concurrent use.
 type Source interface {
 	io.ReaderAt
 	Size() int64
@@ -20,9 +18,6 @@ type Source interface {
 	NextData(at int64) (int64, error)
 	DataUntil(at int64) (int64, error)
 }
-
-// walkBytes is how much Walk reads at once.
-const walkBytes = 4 * ClusterBytes
 
 // stretches calls f for each stretch of a disk that may have data, in order. They consist of whole clusters, but for the disk's last one.
 func stretches(ctx context.Context, s Source, f func(from, end int64) error) error {
@@ -50,40 +45,6 @@ func stretches(ctx context.Context, s Source, f func(from, end int64) error) err
 func DataBytes(ctx context.Context, s Source) (n int64, err error) {
 	err = stretches(ctx, s, func(from, end int64) error { n += end - from; return nil })
 	return n, err
-}
-
-// Walk passes on each cluster of a disk that has anything but zeros, in order. tell hears how far it has come.
-func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, tell func(at int64)) error {
-	buf := make([]byte, walkBytes)
-	giveWay, done := courtesy.Begin()
-	defer done()
-	err := stretches(ctx, s, func(at, end int64) error {
-		for at < end {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			b := buf[:min(walkBytes, end-at)]
-			if _, err := s.ReadAt(b, at); err != nil {
-				return err
-			}
-			for len(b) > 0 {
-				n := min(len(b), ClusterBytes)
-				if string(b[:n]) != string(zeros[:n]) {
-					if err := to(b[:n], at); err != nil {
-						return err
-					}
-				}
-				b, at = b[n:], at+int64(n)
-				giveWay()
-			}
-			tell(at)
-		}
-		return nil
-	})
-	if err == nil {
-		tell(s.Size())
-	}
-	return err
 }
 
 // Raw is a disk in a file or on a block device, all of which is durable: before that a file system may report a hole where there are data.

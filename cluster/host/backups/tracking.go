@@ -20,6 +20,8 @@ func (s *Set) baseline(number int) (name string, sums cbt.Baseline) {
 
 // SegmentSums is a cbt.Baseline.
 func (c *Chain) SegmentSums(segment int64, into *cbt.Sums) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	t, err := c.sums(int(segment))
 	if clear(into[:]); t != nil {
 		copy(into[:], t[ClusterBytes:])

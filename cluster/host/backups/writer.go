@@ -145,7 +145,7 @@ func (w *writer) cluster(n int64, to []byte) error {
 		_, err := w.file.ReadAt(to, int64(e&place))
 		return err
 	case e&isZero == 0 && w.base != nil:
-		return w.base.cluster(n, to)
+		return w.base.readClusters(n, to)
 	}
 	clear(to)
 	return nil

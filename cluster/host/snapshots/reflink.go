@@ -83,6 +83,7 @@ type Reflink struct {
 	Disks map[string]backups.Raw // by name
 
 	dir     *os.Root
+	sums    []*os.File // opened by Checked
 	last    verification
 	touched bool // a modification time differs from the manifest
 }
@@ -156,6 +157,9 @@ func (r *Reflink) readJSON(name string, v any) error {
 func (r *Reflink) Close() {
 	for _, d := range r.Disks {
 		d.File.Close()
+	}
+	for _, f := range r.sums {
+		f.Close()
 	}
 }
 

@@ -190,7 +190,7 @@ func (v *verifier) verifyDisk(name string) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case v.touched:
-		return fmt.Errorf("%w: the snapshot's modification time has changed, and it has no checksums yet", backups.ErrDamaged)
+		return errModified
 	case v.readOnly:
 		return d.readAll(func(int64, []byte) error { return nil })
 	}

@@ -80,6 +80,18 @@ func testVerify(t *testing.T, top string) {
 		change(f)
 		check(errors.Join(f.Sync(), os.Chtimes(f.Name(), before, before)))
 	}
+	loses := func(path string, offset int64) {
+		t.Helper()
+		dir := value(os.OpenRoot(path))
+		defer dir.Close()
+		r := value(OpenReflink(dir, "g"))
+		defer r.Close()
+		s, kept := &backups.Salvage{Source: value(r.Checked("disk0"))}, 0
+		check(backups.Walk(t.Context(), s, func(b []byte, _ int64) error { kept += len(b); return nil }, func(int64) {}))
+		if lost := s.Lost(9); len(lost) != 1 || lost[0].Offset != offset || lost[0].Bytes != blockBytes || kept != data-blockBytes-512 {
+			t.Errorf("a salvage keeps %d bytes and loses %v", kept, lost)
+		}
+	}
 	one := take()
 	first := expect("the first", one, false, data)
 	punch(live, 1<<20)
@@ -97,12 +109,14 @@ func testVerify(t *testing.T, top string) {
 	expect("touched", three, false, data, two)
 	rot(three, func(f *os.File) { punch(f, 0) })
 	expect("a lost block", three, true, data-blockBytes)
+	loses(three, 0)
 
 	for _, dir := range []string{one, two} {
 		rot(dir, func(f *os.File) { value(f.WriteAt([]byte{3}, 7<<20)) })
 	}
 	expect("a flipped bit", one, true, 7<<20)
 	expect("the same in a sibling", two, true, 0, one)
+	loses(two, 7<<20)
 	expect("only damaged siblings", take(), false, data, one, two, three)
 
 	unverified := take()

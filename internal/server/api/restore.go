@@ -53,9 +53,9 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
+		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Operator: q.Operator,
-			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point},
+			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point, Salvage: q.Salvage},
 		}})
 	}
 }

@@ -135,6 +135,7 @@ var seen = map[string]string{
 		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
 		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
+		hostinfo.LostRange: Disk
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
 		pact.Suspension: Hosts ResumeOn
 		hostinfo.FenceDevice: Action Agent Host Power

@@ -76,6 +76,17 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	p.w.siteAlarm(alarms.RestorePointDamaged, points[2].ID)
 	p.made("0004", 1) // is the last good one again
 	says(t, "a damaged newest backup", second(p.w.client.Restore(t.Context(), "g", request)), console.CodeRefused, "next older one is backup "+points[1].ID)
+
+	request.Salvage = true
+	if begun, err = p.w.client.Restore(t.Context(), "g", request); err != nil || begun.Point != points[2].ID || p.w.ends(begun.ID) != "" {
+		t.Fatalf("salvage: %+v, %v", begun, err)
+	}
+	jobs, err := p.w.client.DiskJobs(t.Context())
+	if !slices.ContainsFunc(jobs, func(j console.DiskJob) bool {
+		return len(j.Lost) == 1 && j.Lost[0].Disk == "disk0" && j.Lost[0].Offset == 0
+	}) {
+		t.Errorf("no job lists the lost block: %+v, %v", jobs, err)
+	}
 }
 
 func TestVanishedBackupsOfAStoppedGuest(t *testing.T) {

@@ -44,6 +44,7 @@ const (
 	starts       = "starts"
 	disksOnly    = "the disks alone"
 	withMemory   = "disks and memory"
+	salvage      = "replace damaged blocks with zeros"
 	allItHas     = "all that the snapshot has"
 )
 
@@ -56,13 +57,14 @@ var (
 		{Name: "point", Label: "Restore point", Options: pointOptions},
 		{Name: "directory", Label: "Or a backup directory on one of the hosts"},
 		{Name: "backup", Label: "Backup number", Help: "As in the backup's file names. Empty: the latest. The next page shows its date"},
+		{Name: "damage", Label: "If it is damaged", Choices: []string{"fail", salvage}},
 	}
 )
 
 // restoreBody is for all orders that give a guest disks. Each has some of these fields.
 func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	r := console.RestoreRequest{
-		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name,
+		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name, Salvage: q.text("damage") == salvage,
 		Start: q.text("then") == starts || q.text("then") == startsAlone, Isolated: q.text("then") == startsAlone, DisksOnly: q.text("what") == disksOnly,
 	}
 	if q.text("snapshot") != presentDisks {

@@ -45,6 +45,14 @@ func TestRestoreABackup(t *testing.T) {
 	if got, err := os.ReadFile(to); err != nil || !bytes.Equal(got, disk) {
 		t.Errorf("the disk is not what it was: %v", err)
 	}
+	image, _ := os.ReadFile(last)
+	for _, damaged := range []bool{true, false} {
+		image[backups.ClusterBytes+3<<20] ^= 1 // the table
+		os.WriteFile(last, image, 0o600)
+		if _, err := Import(t.Context(), last, to, Options{Replace: true}); errors.Is(err, backups.ErrDamaged) != damaged {
+			t.Errorf("table damaged: %v: %v", damaged, err)
+		}
+	}
 	first := filepath.Join(dir, "ehr-disk0.1.qcow2")
 	f, err := os.OpenFile(first, os.O_RDWR, 0)
 	if err != nil {
@@ -54,6 +62,10 @@ func TestRestoreABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
+	i, err = Import(t.Context(), last, to+".salvaged", Options{Salvage: true})
+	if got, _ := os.ReadFile(to + ".salvaged"); err != nil || len(i.Lost) != 1 || i.Lost[0].End() != backups.ClusterBytes || !bytes.Equal(got[backups.ClusterBytes:], disk[backups.ClusterBytes:]) {
+		t.Errorf("salvage: %+v, %v", i, err)
+	}
 	if _, err := Import(t.Context(), last, to, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "ehr-disk0.1.qcow2: it is damaged") {
 		t.Errorf("an image is damaged: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -30,6 +31,8 @@ type Options struct {
 	Raw bool
 	// Keys decrypt backups.
 	Keys encryption.Keys
+	// Salvage replaces the damaged parts of a backup with zeros, and lists them in Info.Lost.
+	Salvage bool
 	// Progress hears how much of what has to be read is read, in bytes. Where the work has several steps
 	// it begins again. nil: nobody listens.
 	Progress func(done, total int64)
@@ -213,6 +216,9 @@ func (p *Prepared) Commit() (Info, error) {
 		return i, err
 	}
 	i.Notes = append(p.from.oddities(), oddities(p.to.disk, p.to.size)...)
+	if p.from.salvage != nil {
+		i.Lost = p.from.salvage.Lost(math.MaxInt)
+	}
 	if p.to.lost != "" {
 		i.Notes = append(i.Notes, p.to.lost)
 	}
@@ -242,7 +248,7 @@ func (s *source) is(other fs.FileInfo) bool {
 // identity is a text that another image, or this one after a change, does not have. Empty: nobody can
 // tell, or what is copied is of no use to a second attempt.
 func (s *source) identity() string {
-	if s.isDevice || s.packed != nil {
+	if s.isDevice || s.packed != nil || s.salvage != nil {
 		return ""
 	}
 	type part struct {

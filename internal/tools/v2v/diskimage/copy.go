@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -103,6 +104,11 @@ func (j *job) survey(ctx context.Context) error {
 			}
 			at = j.nextData(at)
 			end := j.nextHole(at)
+			if b := j.from.backup; b != nil && end == at && at < j.from.size { // a table is damaged
+				if _, err := b.DataUntil(at); err != nil {
+					return err
+				}
+			}
 			add(at, end-at)
 			at = end
 		}
@@ -262,14 +268,14 @@ func (j *job) zeros(at, n int64) error {
 }
 
 func (j *job) nextData(at int64) int64 {
-	if b := j.from.backup; b != nil {
+	if b, is := j.from.from.(backups.Source); is {
 		return known(at, b.NextData)
 	}
 	return blockfile.NextData(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
 }
 
 func (j *job) nextHole(at int64) int64 {
-	if b := j.from.backup; b != nil {
+	if b, is := j.from.from.(backups.Source); is {
 		return known(at, b.DataUntil)
 	}
 	return blockfile.NextHole(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
 // Info says what an image is.
@@ -20,6 +22,8 @@ type Info struct {
 	ActualBytes uint64 `json:"actual_bytes"` // what its files take on this machine
 	// Notes are sentences about what a guest will miss, or find otherwise.
 	Notes []string `json:"notes,omitempty"`
+	// Lost is set by Options.Salvage.
+	Lost []hostinfo.LostRange `json:"lost,omitempty"`
 }
 
 // Look finds out what an image is. With an empty format it is recognized by its content, which is good

@@ -29,7 +29,8 @@ type source struct {
 	claims   []claim // what a manifest says of it
 	isDevice bool
 	keys     encryption.Keys
-	backup   *backups.Chain // that the image is of, with those that it builds on; nil: it is none
+	backup   *backups.Chain   // that the image is of, with those that it builds on; nil: it is none
+	salvage  *backups.Salvage // reads backup, with Options.Salvage
 
 	// Of a file in pieces only. The first one is file.
 	pieces joined
@@ -59,6 +60,11 @@ func openDisk(path string, o Options) (*source, error) {
 		return nil, err
 	}
 	switch {
+	case o.Salvage && s.backup == nil:
+		err = errors.New("only a Pollux backup with an intact header can be salvaged")
+	case o.Salvage:
+		s.salvage = &backups.Salvage{Source: s.backup}
+		s.from = s.salvage
 	case s.format == OVA:
 		err = s.enter(o.Member, o.Number)
 	case o.Member != "":
