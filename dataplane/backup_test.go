@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -127,7 +128,7 @@ func TestBackupOfAPair(t *testing.T) {
 		// The same by a connection, as the daemon writes a series of backups: the second one has nothing new.
 		dir := t.TempDir()
 		for n, note := range []string{"full backup", "disk0.2.qcow2: 0 MiB"} {
-			root, err := os.OpenRoot(dir)
+			root, err := fsproxy.OpenLocal(dir)
 			if err != nil {
 				t.Fatal(err)
 			}

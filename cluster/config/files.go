@@ -1,10 +1,12 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
 )
 
@@ -61,6 +63,11 @@ func (c Config) BootFiles(guest string, byUser bool) hostfile.Rules {
 // DumpTargets are the rules for where guests' memory is dumped to.
 func (c Config) DumpTargets() hostfile.Targets {
 	return hostfile.Targets{Dirs: c.Files.Dumps, Closed: []string{c.StateDir, c.RunDir}}
+}
+
+// OpenTarget opens a directory of backups or site copies. The daemon must not access one in any other way: its file server may hang.
+func (c Config) OpenTarget(ctx context.Context, path string) (*fsproxy.Remote, error) {
+	return fsproxy.Open(ctx, c.DumpTargets(), path)
 }
 
 // LibraryDir has this host's copies of library images.

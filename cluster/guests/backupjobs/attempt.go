@@ -228,7 +228,7 @@ func (t *attempt) prune(ctx context.Context) error {
 // the backups must not fill the host's own disk.
 func inFolders[T any](ctx context.Context, t *attempt, do func(backups.Folders) (T, error)) (T, error) {
 	return tasks.UnlessHung(ctx, func() (none T, err error) {
-		dir, err := t.p.Config.DumpTargets().OpenDir(t.plan.Directory)
+		dir, err := t.p.Config.OpenTarget(ctx, t.plan.Directory)
 		if err != nil {
 			return none, err
 		}

@@ -1,12 +1,8 @@
 package backupjobs
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"path/filepath"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -29,20 +25,12 @@ func (j *Jobs) AnswerMount(ctx context.Context, _ pki.Peer, body []byte) (any, e
 // mountHere returns the topmost directory on the same file system as dir; "" if that can't be determined.
 func (j *Jobs) mountHere(ctx context.Context, dir string) string {
 	mount, _ := tasks.UnlessHung(ctx, func() (string, error) {
-		root, err := j.p.Config.DumpTargets().OpenDir(dir) // which also triggers an automount
+		root, err := j.p.Config.OpenTarget(ctx, dir) // which also triggers an automount
 		if err != nil {
 			return "", err
 		}
 		defer root.Close()
-		path, err := filepath.EvalSymlinks(dir)
-		var own, parent unix.Stat_t
-		if err = cmp.Or(err, unix.Stat(path, &own)); err != nil {
-			return "", err
-		}
-		for path != "/" && unix.Stat(filepath.Dir(path), &parent) == nil && parent.Dev == own.Dev {
-			path = filepath.Dir(path)
-		}
-		return path, nil
+		return root.MountPoint()
 	})
 	return mount
 }

@@ -89,7 +89,7 @@ func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
 		if err := backupplan.CheckDirectory(dir); err != nil {
 			return nil, err
 		}
-		root, err := j.p.Config.DumpTargets().OpenDir(dir)
+		root, err := j.p.Config.OpenTarget(ctx, dir)
 		if err != nil {
 			return nil, err
 		}

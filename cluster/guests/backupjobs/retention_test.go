@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 func TestSuspectBackupsReplaceNoGoodOnes(t *testing.T) {
@@ -20,7 +21,7 @@ func TestSuspectBackupsReplaceNoGoodOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	root, err := os.OpenRoot(t.TempDir())
+	root, err := fsproxy.OpenLocal(t.TempDir())
 	must(err)
 	defer root.Close()
 	folders, plan := backups.Folders{Dir: root, Owner: backups.Owner{Guest: "g"}}, &backupplan.Posted{Plan: backupplan.Plan{Keep: 2, FullEvery: 1}}

@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 func newCatalog(t *testing.T) *Catalog {
@@ -67,7 +68,7 @@ func TestPages(t *testing.T) {
 // A point that has rotted since its last verification is found when the next one is due.
 func TestScheduledVerification(t *testing.T) {
 	c, ctx, dir := newCatalog(t), t.Context(), t.TempDir()
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	must(t, err)
 	set, err := backups.Begin(root, []string{"g-disk0"})
 	must(t, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 func TestDeletionIsNoLoss(t *testing.T) {
@@ -19,7 +20,7 @@ func TestDeletionIsNoLoss(t *testing.T) {
 	c, ctx := newCatalog(t), t.Context()
 	c.OnDamage = func(_ context.Context, p restorepoint.Point) { t.Errorf("reported: %+v", p) }
 	consensustest.Guest(t, c.p.Node, "g", pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	must(t, err)
 	set, err := backups.Begin(root, []string{"g-disk0"})
 	must(t, err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
@@ -199,7 +199,7 @@ func (c *Catalog) Scan(ctx context.Context, guest, dir string) ([]restorepoint.P
 }
 
 func (c *Catalog) scan(ctx context.Context, l Location) ([]restorepoint.Point, error) {
-	return c.read(ctx, l, func(ctx context.Context, dir *os.Root, _ func(int64, int64)) ([]restorepoint.Point, error) {
+	return c.read(ctx, l, func(ctx context.Context, dir fsproxy.Dir, _ func(int64, int64)) ([]restorepoint.Point, error) {
 		if snapshots.IsReflink(dir) {
 			return snapshots.ScanReflink(dir, l.Directory, l.Guest), nil
 		}
@@ -222,7 +222,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
 		now := time.Now().UTC()
 		for _, l := range locations() {
-			if found, err := c.scan(ctx, l); ctx.Err() == nil && !errors.Is(err, errStalled) {
+			if found, err := c.scan(ctx, l); ctx.Err() == nil && !errors.Is(err, fsproxy.ErrUnavailable) {
 				points = restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Adopt: adopt}.Apply(points, now)
 			}
 		}
@@ -234,32 +234,33 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	})
 }
 
-var errStalled = errors.New("the file system does not respond")
+func (c *Catalog) open(ctx context.Context, l Location) (fsproxy.Dir, error) {
+	if l.Snapshot != nil {
+		return fsproxy.OpenLocal(l.Directory)
+	}
+	return c.p.Config.OpenTarget(ctx, l.Directory)
+}
 
-type reader func(ctx context.Context, dir *os.Root, progress func(done, all int64)) ([]restorepoint.Point, error)
+type reader func(ctx context.Context, dir fsproxy.Dir, progress func(done, all int64)) ([]restorepoint.Point, error)
 
 // read runs do in a location, and gives up when it stalls.
 func (c *Catalog) read(ctx context.Context, l Location, do reader) ([]restorepoint.Point, error) {
 	if _, hangs := c.hung.Load(l.Directory); hangs {
-		return nil, errStalled
+		return nil, fsproxy.ErrUnavailable
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	returned := make(chan struct{})
 	stall := time.AfterFunc(stallTimeout, func() {
 		c.hung.Store(l.Directory, true)
-		cancel(errStalled)
+		cancel(fsproxy.ErrUnavailable)
 		<-returned
 		c.hung.Delete(l.Directory)
 	})
 	points, err := tasks.UnlessHung(ctx, func() ([]restorepoint.Point, error) {
 		defer close(returned)
 		defer stall.Stop()
-		open := c.p.Config.DumpTargets().OpenDir
-		if l.Snapshot != nil {
-			open = os.OpenRoot
-		}
-		dir, err := open(l.Directory)
+		dir, err := c.open(ctx, l)
 		if err != nil {
 			return nil, err
 		}
@@ -268,7 +269,7 @@ func (c *Catalog) read(ctx context.Context, l Location, do reader) ([]restorepoi
 		for i := range points {
 			l.describe(&points[i])
 		}
-		return points, err
+		return points, cmp.Or(dir.Err(), err)
 	})
 	return points, cmp.Or(context.Cause(ctx), err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // A backup plan asks the list whether its new backup is good.
@@ -18,7 +19,7 @@ func TestSuspectBackupIsListedBeforeItsVerification(t *testing.T) {
 	c := newCatalog(t)
 	consensustest.Guest(t, c.p.Node, "g", pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
 	a, _ := c.p.Node.Guest("g")
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	must(t, err)
 	set, err := backups.Begin(root, []string{"g-disk0"})
 	must(t, err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // verifyLoop reads back the points that are due, one directory at a time.
@@ -68,7 +68,7 @@ func (c *Catalog) siblings(l Location) (dirs []string) {
 }
 
 func (c *Catalog) verify(ctx context.Context, l Location) error {
-	results, err := c.read(ctx, l, func(ctx context.Context, dir *os.Root, progress func(int64, int64)) ([]restorepoint.Point, error) {
+	results, err := c.read(ctx, l, func(ctx context.Context, dir fsproxy.Dir, progress func(int64, int64)) ([]restorepoint.Point, error) {
 		if l.Snapshot != nil && l.Snapshot.Memory {
 			if err := snapshots.VerifyMemory(ctx, l.Directory, progress); err != nil {
 				return nil, err

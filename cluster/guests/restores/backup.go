@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
@@ -15,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
@@ -39,7 +39,7 @@ type BackupResult struct {
 	Stopped bool
 }
 
-// BackupRun completes a backup that has begun, or aborts it when ctx ends. It may block while the file system hangs.
+// BackupRun completes a backup that has begun, or aborts it when ctx ends.
 type BackupRun func(ctx context.Context) (BackupResult, error)
 
 // BeginBackup begins a backup of a running or stopped guest. The caller must call the BackupRun.
@@ -59,63 +59,68 @@ func (d *Desk) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error
 		return nil, err
 	}
 	c.track = !o.Raw
-	set, hasSpace, err := d.openTarget(ctx, o, c.began)
-	if err == nil {
-		err = c.start(set, o.Directory, nil)
-	}
+	t, err := d.openTarget(ctx, o, c.began)
 	if err != nil {
 		return nil, err
 	}
+	if err := c.start(t.set, o.Directory, nil); err != nil {
+		t.cancel()
+		return nil, err
+	}
 	return func(ctx context.Context) (r BackupResult, err error) {
-		if err = c.receive(ctx, hasSpace); err == nil && c.track {
+		wait, done := context.WithCancel(ctx)
+		defer done()
+		go func() { // `backup stop` goes to the guest's process
+			_ = c.job.Wait(wait)
+			t.cancel()
+		}()
+		if err = c.receive(ctx, t.hasSpace); err == nil && c.track {
 			d.RefreshTracking(o.Guest)
 		}
 		r.Capture = c.Capture
-		r.Number, r.Bytes = set.Made()
+		r.Number, r.Bytes = t.set.Made()
 		return r, err
 	}, nil
 }
 
-// openTarget creates the files of a backup. hasSpace fails when the backup takes disk space that guests need.
-func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a pact.Assignment) (set *backups.Set, hasSpace func() error, err error) {
-	type target struct {
-		set    *backups.Set
-		shared bool // it is on the file system of the guests' disks
-		err    error
-	}
-	opened := make(chan target)
-	go func() { // the file system may hang
-		t := target{shared: sameFileSystem(o.Directory, d.p.Config.StateDir)}
-		t.set, t.err = d.beginTarget(o, a)
-		select {
-		case opened <- t:
-		case <-ctx.Done():
-			if t.err == nil {
-				t.set.Close()
-			}
-		}
-	}()
-	select {
-	case t := <-opened:
-		if t.shared {
-			return t.set, func() error { return full(d.p.Config.StateDir) }, t.err
-		}
-		return t.set, func() error { return nil }, t.err
-	case <-ctx.Done():
-		return nil, nil, context.Cause(ctx)
-	}
+// backupTarget is the files of a backup in progress.
+type backupTarget struct {
+	set *backups.Set
+	// hasSpace fails when the backup takes disk space that guests need.
+	hasSpace func() error
+	// cancel stops waiting for a hung file server. It must be called.
+	cancel context.CancelFunc
 }
 
-func sameFileSystem(a, b string) bool {
-	var x, y unix.Stat_t
-	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
-}
-
-func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, error) {
-	dir, err := d.p.Config.DumpTargets().OpenDir(o.Directory)
+// openTarget creates the files of a backup. They outlive ctx.
+func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a pact.Assignment) (t backupTarget, err error) {
+	session, cancel := context.WithCancel(d.p.Tasks.Context())
+	defer context.AfterFunc(ctx, cancel)()
+	dir, err := d.p.Config.OpenTarget(session, o.Directory)
 	if err != nil {
-		return nil, fmt.Errorf("open the directory of the backup: %w", err)
+		cancel()
+		return t, fmt.Errorf("open the directory of the backup: %w", err)
 	}
+	t = backupTarget{hasSpace: func() error { return nil }, cancel: cancel}
+	if sameFileSystem(dir, d.p.Config.StateDir) {
+		t.hasSpace = func() error { return full(d.p.Config.StateDir) }
+	}
+	if t.set, err = d.beginTarget(ctx, dir, o, a); err == nil && ctx.Err() != nil {
+		err = errors.Join(context.Cause(ctx), t.set.Close())
+	}
+	if err != nil {
+		cancel()
+	}
+	return t, err
+}
+
+func sameFileSystem(dir fsproxy.Dir, path string) bool {
+	var st syscall.Stat_t
+	info, err := dir.Lstat(".")
+	return err == nil && syscall.Stat(path, &st) == nil && info.Sys().(*syscall.Stat_t).Dev == st.Dev
+}
+
+func (d *Desk) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, a pact.Assignment) (*backups.Set, error) {
 	begin := backups.Begin
 	if o.Raw {
 		begin = backups.BeginRaw
@@ -124,7 +129,7 @@ func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, erro
 	if err != nil {
 		return nil, fmt.Errorf("create the files of the backup: %w", err)
 	}
-	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a)), d.checkUnencrypted(o, &a)); err != nil {
+	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a)), d.checkUnencrypted(ctx, o, &a)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", refusal.ErrRefused, err), set.Close())
 	}
 	if !o.Raw {
@@ -135,7 +140,7 @@ func (d *Desk) beginTarget(o BackupOrder, a pact.Assignment) (*backups.Set, erro
 }
 
 // checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the order allows it.
-func (d *Desk) checkUnencrypted(o BackupOrder, a *pact.Assignment) error {
+func (d *Desk) checkUnencrypted(ctx context.Context, o BackupOrder, a *pact.Assignment) error {
 	if o.AllowUnencrypted || d.p.Keyring.Keys().Enabled() {
 		return nil
 	}
@@ -145,7 +150,7 @@ func (d *Desk) checkUnencrypted(o BackupOrder, a *pact.Assignment) error {
 	if o.Planned {
 		o.Directory = filepath.Dir(o.Directory)
 	}
-	dir, err := d.p.Config.DumpTargets().OpenDir(o.Directory) // backups whose key is missing are not listed
+	dir, err := d.p.Config.OpenTarget(ctx, o.Directory) // backups whose key is missing are not listed
 	if err != nil {
 		return err
 	}
@@ -204,14 +209,15 @@ func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupRe
 		return BackupResult{}, err
 	}
 	defer from.close()
-	set, hasSpace, err := d.openTarget(ctx, o, from.guest)
+	t, err := d.openTarget(ctx, o, from.guest)
 	if err != nil {
 		return BackupResult{}, err
 	}
-	defer j.watch(ctx, hasSpace)()
+	defer t.cancel()
+	defer j.watch(ctx, t.hasSpace)()
 	return tasks.UnlessHung(ctx, func() (BackupResult, error) {
-		err := d.copyTracked(ctx, j, from, set)
-		number, bytes := set.Made()
+		err := d.copyTracked(ctx, j, from, t.set)
+		number, bytes := t.set.Made()
 		return BackupResult{Capture: from.Description.Capture, Number: number, Bytes: bytes, Stopped: true}, err
 	})
 }

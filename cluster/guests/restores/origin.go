@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -141,7 +141,7 @@ func (d *Desk) open(from Origin) (*opened, error) {
 func (d *Desk) openByName(from Origin) (*opened, error) {
 	switch {
 	case from.Directory != "":
-		dir, err := d.p.Config.DumpTargets().OpenDir(from.Directory)
+		dir, err := d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory)
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}
@@ -189,7 +189,7 @@ func (d *Desk) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
 
 // openOwn opens the backup in one of the daemon's own directories.
 func openOwn(path, guest string) (*opened, error) {
-	dir, err := os.OpenRoot(path)
+	dir, err := fsproxy.OpenLocal(path)
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func openOwn(path, guest string) (*opened, error) {
 }
 
 // openBackup opens a backup in the directory at path. dir is closed with the result.
-func openBackup(dir *os.Root, path, guest string, number int, keys encryption.Keys) (*opened, error) {
+func openBackup(dir fsproxy.Dir, path, guest string, number int, keys encryption.Keys) (*opened, error) {
 	if snapshots.IsReflink(dir) && number <= 1 {
 		return openReflink(dir, path, guest)
 	}
@@ -235,7 +235,7 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", refusal.ErrRefused, d.p.Config.Name, why)
 		}
 	}
-	var files []*os.File
+	var files []fsproxy.File
 	about := keeper.Describe(d.p.Cluster, a)
 	o := newOpened(Found{Description: &about}, func() {
 		for _, f := range files {

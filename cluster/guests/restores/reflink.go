@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
@@ -28,6 +29,9 @@ func (d *Desk) checkReflink(o *opened) error {
 		if !isRaw {
 			return errors.New("the source is not a reflink snapshot")
 		}
+		if raw.File != nil && raw.Local() == nil {
+			return errors.New("the source is in a backup directory")
+		}
 		for _, dir := range []string{d.shelf.Dir(), disks.StagingDir(d.p.Config)} {
 			if _, err := os.Stat(dir); err != nil {
 				dir = filepath.Dir(dir)
@@ -38,7 +42,7 @@ func (d *Desk) checkReflink(o *opened) error {
 			if raw.File == nil || !disks.Shareable(name) {
 				continue
 			}
-			if err := reflink.Check(raw.File, dir); err != nil {
+			if err := reflink.Check(raw.Local(), dir); err != nil {
 				return fmt.Errorf("%s can't be reflinked: %w", name, err)
 			}
 		}
@@ -84,9 +88,9 @@ func beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, er
 		if writable && raw.File == nil {
 			return nil, errDisksChanged
 		}
-		sources[i] = backups.CloneSource{File: raw.File, Copy: !disks.Shareable(name)}
+		sources[i] = backups.CloneSource{File: raw.Local(), Copy: !disks.Shareable(name)}
 	}
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +111,7 @@ func (o *opened) reflinkTo(ctx context.Context, j *job, dir string) error {
 }
 
 // openReflink is openBackup for a reflink snapshot.
-func openReflink(dir *os.Root, path, guest string) (*opened, error) {
+func openReflink(dir fsproxy.Dir, path, guest string) (*opened, error) {
 	r, err := snapshots.OpenReflink(dir, guest)
 	if err != nil {
 		dir.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -126,7 +127,7 @@ func (d *Desk) locations() (all []catalog.Location) {
 
 // beginSet begins the backup of a guest in an empty directory of the daemon's own.
 func beginSet(dir string, a pact.Assignment) (*backups.Set, error) {
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -20,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -125,17 +124,29 @@ func (s *Sites) Depositor(token string) (*site.Site, bool) {
 // directory has a directory for each guest of a site. Only Accept makes it: where a file server is not mounted it is missing.
 func directory(t *site.Site) string { return filepath.Join(t.From.Directory, t.Name) }
 
+func (s *Sites) openTarget(path string) (*fsproxy.Remote, error) {
+	return s.p.Config.OpenTarget(s.p.Tasks.Context(), path)
+}
+
+// ensureDir creates a directory durably, unless the name exists.
+func ensureDir(parent fsproxy.Dir, name string) error {
+	if err := parent.Mkdir(name, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return fsproxy.SyncDir(parent, ".")
+}
+
 func (s *Sites) makeDirectory(t *site.Site) error {
-	dir, err := s.p.Config.DumpTargets().OpenDir(t.From.Directory)
+	dir, err := s.openTarget(t.From.Directory)
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Close(), durable.MkdirAll(directory(t), 0o700))
+	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.findsDirectory(directory(t)))
 }
 
 // inDirectory does something with a site's directory, and the guests that have one of their own there.
-func (s *Sites) inDirectory(t *site.Site, do func(dir *os.Root, guests []string) error) error {
-	dir, err := s.p.Config.DumpTargets().OpenDir(directory(t))
+func (s *Sites) inDirectory(t *site.Site, do func(dir fsproxy.Dir, guests []string) error) error {
+	dir, err := s.openTarget(directory(t))
 	if err != nil {
 		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
 	}
@@ -155,12 +166,13 @@ func (s *Sites) inDirectory(t *site.Site, do func(dir *os.Root, guests []string)
 
 // inFolders does something with the copies of a guest, whose name was checked.
 func (s *Sites) inFolders(t *site.Site, guest string, do func(backups.Folders) error) error {
-	dir, err := s.p.Config.DumpTargets().OpenDir(filepath.Join(directory(t), guest))
+	dir, err := s.openTarget(filepath.Join(directory(t), guest))
 	if err != nil {
 		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
 	}
 	defer dir.Close()
-	return do(backups.Folders{Dir: dir, Keys: s.p.Keyring.Keys(), Owner: backups.Owner{Cluster: "site " + t.Name, Guest: guest}})
+	err = do(backups.Folders{Dir: dir, Keys: s.p.Keyring.Keys(), Owner: backups.Owner{Cluster: "site " + t.Name, Guest: guest}})
+	return cmp.Or(dir.Err(), err)
 }
 
 // refused is the answer to what has failed.
@@ -254,11 +266,11 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 		delete(d.failed, p.Guest)
 		return nil, err
 	}
-	err = s.inDirectory(t, func(dir *os.Root, guests []string) error {
+	err = s.inDirectory(t, func(dir fsproxy.Dir, guests []string) error {
 		if len(guests) >= site.MaxGuests && !slices.Contains(guests, p.Guest) {
 			return fmt.Errorf("the site has reached the limit of %d guests with copies here", len(guests))
 		}
-		if err := durable.MkdirAll(filepath.Join(directory(t), p.Guest), 0o700); err != nil {
+		if err := ensureDir(dir, p.Guest); err != nil {
 			return err
 		}
 		if err := s.inFolders(t, p.Guest, func(f backups.Folders) (err error) { next, err = f.Expect(ctx, p); return err }); err != nil {
@@ -268,10 +280,10 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 		return err
 	})
 	if err == nil && p.Number == next.Has+1 && s.p.Keyring.Keys().Enabled() {
-		err = spoolFits(t, next)
+		err = s.spoolFits(t, next)
 	}
 	if err == nil && next.Missing() > 0 {
-		if err = d.takes(t, next.Missing()+d.reserved()); err == nil {
+		if err = s.takes(t, d, next.Missing()+d.reserved()); err == nil {
 			d.expected[p.Guest] = &delivery{next, s.seeds(t, p), time.Now()}
 		}
 	}
@@ -279,13 +291,9 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backups.Pa
 }
 
 // spoolFits checks the disk space for an encrypted delivery, in which one image at a time briefly exists twice.
-func spoolFits(t *site.Site, next *backups.Delivery) error {
-	space, err := restores.RoomIn(directory(t))
-	if err != nil {
-		return err
-	}
+func (s *Sites) spoolFits(t *site.Site, next *backups.Delivery) error {
 	largest := slices.MaxFunc(next.Images, func(a, b backups.Piece) int { return cmp.Compare(a.Bytes, b.Bytes) })
-	return space.Takes(uint64(next.Missing() + largest.Bytes))
+	return s.checkSpace(t, next.Missing()+largest.Bytes)
 }
 
 // reserved is what the deliveries in progress still need. Without it they could fill the quota together, and none would finish.
@@ -299,7 +307,7 @@ func (d *depot) reserved() (bytes int64) {
 }
 
 // usage is the size of all files in a directory.
-func usage(dir *os.Root) (bytes int64, err error) {
+func usage(dir fsproxy.Dir) (bytes int64, err error) {
 	err = fs.WalkDir(dir.FS(), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
@@ -316,14 +324,23 @@ func usage(dir *os.Root) (bytes int64, err error) {
 }
 
 // takes says why so many more bytes are too much.
-func (d *depot) takes(t *site.Site, bytes int64) error {
+func (s *Sites) takes(t *site.Site, d *depot, bytes int64) error {
 	if bytes > t.From.QuotaBytes-d.used {
 		return fmt.Errorf("the site's copies use %s of its quota of %s, and %s more are needed: raise the quota on %s, or shorten the retention",
 			hosting.Size(uint64(d.used)), hosting.Size(uint64(t.From.QuotaBytes)), hosting.Size(uint64(bytes)), t.From.Host)
 	}
-	room, err := restores.RoomIn(directory(t))
+	return s.checkSpace(t, bytes)
+}
+
+func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
+	room := restores.Room{Path: directory(t)}
+	dir, err := s.openTarget(room.Path)
+	if err == nil {
+		defer dir.Close()
+		room.FreeBytes, room.TotalBytes, err = dir.Space()
+	}
 	if err != nil {
-		return err
+		return fmt.Errorf("check the free space in %s: %w", room.Path, err)
 	}
 	return room.Takes(uint64(bytes))
 }
@@ -373,7 +390,7 @@ func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*de
 
 // append adds bytes to an image, if the site has room for them.
 func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at int64, data []byte) error {
-	if err := d.takes(t, int64(len(data))); err != nil {
+	if err := s.takes(t, d, int64(len(data))); err != nil {
 		return err
 	}
 	err := s.inFolders(t, next.Guest, func(f backups.Folders) error { return f.Append(next.Delivery, sum, at, data) })
@@ -435,7 +452,7 @@ func (s *Sites) sweep(ctx context.Context, t *site.Site) {
 		return
 	}
 	d.swept = time.Now()
-	err := s.inDirectory(t, func(_ *os.Root, guests []string) (err error) {
+	err := s.inDirectory(t, func(_ fsproxy.Dir, guests []string) (err error) {
 		for _, guest := range guests {
 			err = cmp.Or(err, s.publish(ctx, t, guest))
 		}

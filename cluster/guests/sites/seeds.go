@@ -49,7 +49,7 @@ func (s *Sites) backedUp(path, guest string) map[string]seed {
 	if path == "" {
 		return nil
 	}
-	dir, err := s.p.Config.DumpTargets().OpenDir(path)
+	dir, err := s.openTarget(path)
 	if err != nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s *Sites) backedUp(path, guest string) map[string]seed {
 	all := map[string]seed{}
 	for disk, image := range backups.Newest(dir, guest, s.p.Keyring.Keys()) {
 		all[disk] = func() (opened, error) {
-			dir, err := s.p.Config.DumpTargets().OpenDir(path)
+			dir, err := s.openTarget(path)
 			if err != nil {
 				return nil, err
 			}
@@ -73,7 +73,7 @@ func (s *Sites) findsDirectory(path string) error {
 	if path == "" {
 		return nil
 	}
-	dir, err := s.p.Config.DumpTargets().OpenDir(path)
+	dir, err := s.openTarget(path)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +24,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -227,15 +227,18 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 }
 
 // send brings a backup to the site, after those of its series that the site lacks.
-func (l *line) send(ctx context.Context, task *operators.Task, guest string, b *backupplan.Backup) error {
+func (l *line) send(ctx context.Context, task *operators.Task, guest string, b *backupplan.Backup) (err error) {
 	gone := func(err error) error {
 		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.p.Config.Name, errGone, err)
 	}
-	dir, err := l.p.Config.DumpTargets().OpenDir(b.Directory)
-	if err != nil {
+	dir, err := l.p.Config.OpenTarget(ctx, b.Directory)
+	if errors.Is(err, fsproxy.ErrUnavailable) {
+		return err
+	} else if err != nil {
 		return gone(err)
 	}
 	defer dir.Close()
+	defer func() { err = cmp.Or(dir.Err(), err) }() // the backup is neither gone nor damaged then
 	var busy time.Duration
 	for number := b.Number; ; {
 		if !l.mine(guest, b) {
@@ -290,7 +293,7 @@ func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backups.Parc
 }
 
 // upload sends what the site lacks of a parcel, until it has all or wants to be asked again.
-func (l *line) upload(ctx context.Context, task *operators.Task, dir *os.Root, b *backupplan.Backup, p backups.Parcel, offered Answer) error {
+func (l *line) upload(ctx context.Context, task *operators.Task, dir fsproxy.Dir, b *backupplan.Backup, p backups.Parcel, offered Answer) error {
 	var done, all int64
 	have := offered.Have
 	for k, i := range p.Images {
@@ -332,7 +335,7 @@ func (l *line) upload(ctx context.Context, task *operators.Task, dir *os.Root, b
 type carrier func(ctx context.Context, at int64, room int) (Answer, error)
 
 // asBytes sends all of an image.
-func (l *line) asBytes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier {
+func (l *line) asBytes(dir fsproxy.Dir, p backups.Parcel, i backups.Piece) carrier {
 	return func(ctx context.Context, at int64, room int) (Answer, error) {
 		data := make([]byte, min(int64(room), i.Bytes-at))
 		if err := p.ReadImage(dir, i, data, at, l.p.Keyring.Keys()); err != nil {
@@ -345,7 +348,7 @@ func (l *line) asBytes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier 
 }
 
 // asRecipes sends those clusters of an image that the site does not find among what it has.
-func (l *line) asRecipes(dir *os.Root, p backups.Parcel, i backups.Piece) carrier {
+func (l *line) asRecipes(dir fsproxy.Dir, p backups.Parcel, i backups.Piece) carrier {
 	var book *backups.Cookbook
 	return func(ctx context.Context, at int64, room int) (a Answer, err error) {
 		if book == nil {

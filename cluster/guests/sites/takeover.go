@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -46,7 +46,7 @@ func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before t
 		return nil, heard, refuse("the copies are on %s: run this command there", t.From.Host)
 	}
 	steps, err = tasks.UnlessHung(ctx, func() (steps []Step, err error) {
-		err = s.inDirectory(t, func(_ *os.Root, guests []string) error {
+		err = s.inDirectory(t, func(_ fsproxy.Dir, guests []string) error {
 			for _, guest := range only {
 				if !slices.Contains(guests, guest) {
 					return errors.New("there is no copy of a guest " + plain.Shell(guest))

@@ -14,12 +14,13 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // backup makes one of disks in memory, as a guest's process does: a first pass in order, and then pieces that have changed meanwhile.
 func backup(t *testing.T, dir string, names []string, disks [][]byte, later ...func(*Set)) string {
 	t.Helper()
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

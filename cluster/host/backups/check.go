@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // Checked is what a check has found out about an image.
@@ -41,7 +42,7 @@ func Check(ctx context.Context, path string, tell func(done, total int64), keys 
 	if info.IsDir() {
 		at, only = path, ""
 	}
-	dir, err := os.OpenRoot(at)
+	dir, err := fsproxy.OpenLocal(at)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ var errNone = errors.New("no backup from `pollux guest backup --to` was found")
 // check is one under way.
 type check struct {
 	ctx   context.Context
-	dir   *os.Root
+	dir   fsproxy.Dir
 	keys  encryption.Keys
 	known map[string]*checkedImage
 	order []string // the names of known
@@ -154,7 +155,7 @@ func (c *check) data(i *image, r *checkedImage) error {
 		return nil
 	}
 	// What was written a moment ago would come from this machine's memory, whatever has arrived on the medium.
-	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED)
+	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED)
 	err := i.verify(c.ctx, func(n int64) {
 		r.ReadBytes += uint64(n)
 		if c.done += n; c.tell != nil {

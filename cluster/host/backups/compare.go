@@ -2,11 +2,11 @@ package backups
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // IsImageName says whether a file is called like the image of a backup.
@@ -22,7 +22,7 @@ func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.OpenRoot(filepath.Dir(path))
+	dir, err := fsproxy.OpenLocal(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"strings"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // An encrypted image is one age file, NAME.N.qcow2.age. An age file can't be rewritten and the qcow2 header is known last, so the plaintext is
@@ -19,7 +19,7 @@ const encryptedSuffix = ".age"
 func IsEncryptedName(name string) bool { return strings.HasSuffix(name, suffix+encryptedSuffix) }
 
 // stored returns the name of the file that holds an image: the encrypted one, if that exists.
-func stored(dir *os.Root, name string) string {
+func stored(dir fsproxy.Dir, name string) string {
 	if _, err := dir.Lstat(name + encryptedSuffix); err == nil && name != "" {
 		return name + encryptedSuffix
 	}
@@ -48,7 +48,7 @@ type encryptedFile struct {
 	header [ClusterBytes]byte
 }
 
-func newEncryptedFile(f *os.File, key encryption.PublicKey) (*encryptedFile, error) {
+func newEncryptedFile(f fsproxy.File, key encryption.PublicKey) (*encryptedFile, error) {
 	file, err := encryption.NewFile(f, key)
 	return &encryptedFile{File: file}, err
 }
@@ -128,7 +128,7 @@ var ErrRawEncrypted = errors.New("encryption is enabled, and raw files can't be 
 var ErrUnencrypted = errors.New("the guest's earlier backups were encrypted, but encryption is off: run `pollux encryption enable`, or pass --allow-unencrypted for the backup, plan or policy")
 
 // CheckNoneEncrypted returns ErrUnencrypted if a directory or its series folders have an encrypted image of a guest.
-func CheckNoneEncrypted(dir *os.Root, guest string) error {
+func CheckNoneEncrypted(dir fsproxy.Dir, guest string) error {
 	return fs.WalkDir(dir.FS(), ".", func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):

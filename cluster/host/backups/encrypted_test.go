@@ -178,8 +178,8 @@ func TestAnEncryptedCopyResumes(t *testing.T) {
 			d, err = p.to.Expect(t.Context(), parcel)
 			data := make([]byte, min(at+50_001, piece.Bytes-at))
 			p.ok(cmp.Or(err, parcel.ReadImage(p.open(p.from), piece, data, at, north), p.to.Append(d, piece.Sum, at, data)))
-			spool, err := p.to.Dir.ReadFile(p.to.incomingFile(piece))
-			p.ok(cmp.Or(err, p.to.Dir.WriteFile(p.to.incomingFile(piece), append(spool, "torn"...), 0o600)))
+			spool, err := os.ReadFile(p.to.Dir.Name() + "/" + p.to.incomingFile(piece))
+			p.ok(cmp.Or(err, os.WriteFile(p.to.Dir.Name()+"/"+p.to.incomingFile(piece), append(spool, "torn"...), 0o600)))
 			p.hides(p.to.Dir.Name(), disk)
 		}
 		p.ok(p.to.Inspect(t.Context(), d))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // A plan keeps each series of a guest's backups in a folder of its own, so that old ones can be deleted whole. A label in the folder says whose it is.
@@ -55,7 +56,7 @@ type Folder struct {
 
 // Folders are those of an owner in a directory.
 type Folders struct {
-	Dir   *os.Root
+	Dir   fsproxy.Dir
 	Owner Owner
 	Keys  encryption.Keys
 }
@@ -90,7 +91,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		all = append(all, folder)
 	}
 	slices.SortStableFunc(all, func(a, b Folder) int { return cmp.Compare(a.number, b.number) })
-	return all, nil
+	return all, f.Dir.Err()
 }
 
 // Points lists the backups in a folder by number. It reads no data of disks.
@@ -101,7 +102,7 @@ func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point,
 var errNotOurs = errors.New("the folder does not belong to this plan")
 
 // open opens a folder if it is the owner's.
-func (f Folders) open(name string) (dir *os.Root, l label, err error) {
+func (f Folders) open(name string) (dir fsproxy.Dir, l label, err error) {
 	if dir, err = f.Dir.OpenRoot(name); err == nil {
 		if l, err = readLabel(dir); err == nil && (l.Owner != f.Owner || l.Folder != name) {
 			err = errNotOurs
@@ -117,7 +118,7 @@ func (f Folders) open(name string) (dir *os.Root, l label, err error) {
 	return nil, l, fmt.Errorf("%s: %w", name, cause(err))
 }
 
-func readLabel(dir *os.Root) (l label, err error) {
+func readLabel(dir fsproxy.Dir) (l label, err error) {
 	if info, err := dir.Lstat(labelFile); err != nil {
 		return l, err
 	} else if !info.Mode().IsRegular() {
@@ -144,13 +145,13 @@ func (f Folders) owns(series string) bool {
 }
 
 // images are the files of a folder that are named like images of the owner.
-func (f Folders) images(dir *os.Root) ([]found, error) {
+func (f Folders) images(dir fsproxy.Dir) ([]found, error) {
 	files, err := list(dir)
 	return slices.DeleteFunc(files, func(i found) bool { return !f.owns(i.series) }), err
 }
 
 // check finds the whole backups of a folder, and says what is wrong with the first one that is not.
-func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) (whole map[int]bool, damage, err error) {
+func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duration) (whole map[int]bool, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
 		return nil, nil, err
@@ -170,7 +171,7 @@ func (f Folders) check(ctx context.Context, dir *os.Root, maxAge time.Duration) 
 		}
 	}
 	maps.DeleteFunc(good, func(_ int, is bool) bool { return !is })
-	return good, damage, ctx.Err()
+	return good, damage, cmp.Or(ctx.Err(), dir.Err())
 }
 
 // Blocked reports whether an interrupted backup has left a file in a folder that the storage forbids overwriting.
@@ -214,7 +215,7 @@ func (f Folders) Add(after []Folder, day string, reserved ...string) (string, er
 		err = create(f.Dir, l.Folder+"/"+labelFile, append(b, '\n'))
 	}
 	if err == nil {
-		err = errors.Join(syncDir(f.Dir, l.Folder), syncDir(f.Dir, "."))
+		err = errors.Join(fsproxy.SyncDir(f.Dir, l.Folder), fsproxy.SyncDir(f.Dir, "."))
 	}
 	if err != nil { // a full file system must not get an empty folder with each attempt
 		_ = f.Dir.Remove(l.Folder + "/" + labelFile)
@@ -225,7 +226,7 @@ func (f Folders) Add(after []Folder, day string, reserved ...string) (string, er
 }
 
 // create makes a new file, whose content is durable.
-func create(dir *os.Root, name string, content []byte) error {
+func create(dir fsproxy.Dir, name string, content []byte) error {
 	file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -287,7 +288,7 @@ func (f Folders) RemoveAfter(name string, number int) error {
 }
 
 // written are the files of a folder that backups of the owner have written after a number, the newest first.
-func (f Folders) written(dir *os.Root, after int) (names []string, err error) {
+func (f Folders) written(dir fsproxy.Dir, after int) (names []string, err error) {
 	entries, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {
 		return nil, err

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // shelf is a directory with folders of a plan.
@@ -20,7 +22,7 @@ type shelf struct {
 
 func newShelf(t *testing.T) *shelf {
 	path := t.TempDir()
-	root, err := os.OpenRoot(path)
+	root, err := fsproxy.OpenLocal(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +80,7 @@ func TestFoldersCountWhatIsWhole(t *testing.T) {
 		t.Errorf("reading back finds %v", err)
 	}
 	s.has("g.0001.2036-01-01 1 true, g.0002.2026-12-24 0 true, g.0003.2026-12-25 0 false")
-	s.ok(s.Dir.WriteFile(first+"/g-disk0.partial", nil, 0o600), s.Remove(first), s.Remove(second))
+	s.ok(os.WriteFile(s.Dir.Name()+"/"+first+"/g-disk0.partial", nil, 0o600), s.Remove(first), s.Remove(second))
 	if left, err := os.ReadDir(s.path); err != nil || len(left) != 1 {
 		t.Errorf("left are %v, %v", left, err)
 	}
@@ -103,8 +105,8 @@ func TestNothingOfOthersIsDeleted(t *testing.T) {
 		}
 	}
 	backup(t, filepath.Join(s.path, mine), []string{"g-2-disk0"}, [][]byte{make([]byte, ClusterBytes)})
-	s.ok(s.Dir.WriteFile(mine+"/notes.txt", nil, 0o600), s.Dir.WriteFile(mine+"/g-disk0.9.qcow2", []byte("QFI\xfb of somebody else"), 0o600),
-		s.Dir.Symlink("g-2-disk0.1.qcow2", mine+"/g-disk1.1.qcow2"), s.Remove(mine))
+	s.ok(os.WriteFile(s.Dir.Name()+"/"+mine+"/notes.txt", nil, 0o600), os.WriteFile(s.Dir.Name()+"/"+mine+"/g-disk0.9.qcow2", []byte("QFI\xfb of somebody else"), 0o600),
+		os.Symlink("g-2-disk0.1.qcow2", s.Dir.Name()+"/"+mine+"/g-disk1.1.qcow2"), s.Remove(mine))
 	entries, err := os.ReadDir(filepath.Join(s.path, mine))
 	s.ok(err)
 	var left []string

@@ -16,13 +16,14 @@ import (
 
 	"github.com/pollux-ha/pollux/internal/base/courtesy"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // image is one file of a series. It is read by one goroutine at a time.
 type image struct {
 	head
 	name  string
-	file  *os.File
+	file  fsproxy.File
 	begin []uint64 // the first table
 	sums  []digest
 	// now is the table of at that was read last; at is -1 before.
@@ -37,7 +38,7 @@ type image struct {
 }
 
 // openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
-func openImage(dir *os.Root, name string, keys encryption.Keys) (*image, error) {
+func openImage(dir fsproxy.Dir, name string, keys encryption.Keys) (*image, error) {
 	// A pipe would have the opening wait for somebody who writes.
 	f, err := dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -180,7 +181,7 @@ type Chain struct {
 
 // Open opens a backup: an image, and those before it, which lie beside it. The error is ErrNoBackup where the image is of somebody else.
 func Open(path string, keys encryption.Keys) (*Chain, error) {
-	dir, err := os.OpenRoot(filepath.Dir(path))
+	dir, err := fsproxy.OpenLocal(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +190,7 @@ func Open(path string, keys encryption.Keys) (*Chain, error) {
 }
 
 // OpenIn opens a backup whose image lies in a directory, or below it.
-func OpenIn(dir *os.Root, path string, keys encryption.Keys) (*Chain, error) {
+func OpenIn(dir fsproxy.Dir, path string, keys encryption.Keys) (*Chain, error) {
 	folder, err := dir.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, err
@@ -198,7 +199,7 @@ func OpenIn(dir *os.Root, path string, keys encryption.Keys) (*Chain, error) {
 	return openChain(folder, filepath.Base(path), keys)
 }
 
-func openChain(dir *os.Root, name string, keys encryption.Keys) (_ *Chain, err error) {
+func openChain(dir fsproxy.Dir, name string, keys encryption.Keys) (_ *Chain, err error) {
 	c := &Chain{}
 	defer func() {
 		if err != nil {
@@ -249,11 +250,11 @@ func (c *Chain) Size() int64 { return c.images[0].size }
 // Time is when the backup was made.
 func (c *Chain) Time() time.Time { return c.images[0].time }
 
-// Files are the images that the backup consists of, the newest first.
+// Files are the images that the backup consists of, the newest first. It must be from Open.
 func (c *Chain) Files() []*os.File {
 	all := make([]*os.File, len(c.images))
 	for k, i := range c.images {
-		all[k] = i.file
+		all[k] = i.file.(*os.File)
 	}
 	return all
 }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/names"
 )
 
@@ -58,7 +59,7 @@ func (i Piece) waiting() string { return incoming + "/" + i.Sum + "." + i.Disk }
 func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
 
 // Pack describes a backup in a folder.
-func Pack(dir *os.Root, guest string, number int, keys encryption.Keys) (Parcel, error) {
+func Pack(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (Parcel, error) {
 	p := Parcel{Guest: guest, Number: number}
 	first, err := pieces(dir, guest, 1, keys)
 	if err != nil {
@@ -69,7 +70,7 @@ func Pack(dir *os.Root, guest string, number int, keys encryption.Keys) (Parcel,
 	return p, err
 }
 
-func pieces(dir *os.Root, guest string, number int, keys encryption.Keys) (all []Piece, err error) {
+func pieces(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (all []Piece, err error) {
 	w, err := OpenWhole(dir, guest, number, keys)
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func pieces(dir *os.Root, guest string, number int, keys encryption.Keys) (all [
 }
 
 // ReadImage reads the plaintext of an image. It keeps no file open: a chain that its plan deletes frees its space at once, and on NFS leaves no folder behind.
-func (p Parcel) ReadImage(dir *os.Root, piece Piece, data []byte, at int64, keys encryption.Keys) (err error) {
+func (p Parcel) ReadImage(dir fsproxy.Dir, piece Piece, data []byte, at int64, keys encryption.Keys) (err error) {
 	i := image{name: stored(dir, p.File(piece))}
 	if i.file, err = dir.Open(i.name); err != nil {
 		return err
@@ -243,7 +244,7 @@ func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
 		return cause(err)
 	}
 	if err = cmp.Or(f.appendTo(file, data, at), file.Close()); err == nil && at == 0 {
-		err = cmp.Or(syncDir(f.Dir, incoming), syncDir(f.Dir, "."))
+		err = cmp.Or(fsproxy.SyncDir(f.Dir, incoming), fsproxy.SyncDir(f.Dir, "."))
 	}
 	if err == nil {
 		d.Have[k] += int64(len(data))
@@ -296,7 +297,7 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 	case i.before != "" && !f.isBase(d, p, i):
 		return "", fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
 	}
-	_ = unix.Fadvise(int(i.file.Fd()), 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
+	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
 	// Tables that name the same cluster again and again could have us read for days.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -346,5 +347,5 @@ func (f Folders) Admit(ctx context.Context, d *Delivery) error {
 		}
 	}
 	f.recordInspection(d)
-	return cause(syncDir(f.Dir, d.folder))
+	return cause(fsproxy.SyncDir(f.Dir, d.folder))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // post carries the backups of a guest g from a directory into Folders.
@@ -20,8 +21,8 @@ type post struct {
 	to   Folders
 }
 
-func (p post) open(dir string) *os.Root {
-	root, err := os.OpenRoot(dir)
+func (p post) open(dir string) fsproxy.Dir {
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		p.Fatal(err)
 	}
@@ -172,7 +173,7 @@ func TestEqualDisksArrive(t *testing.T) {
 	first := parcel.Images[0]
 	data, err := os.ReadFile(filepath.Join(p.from, parcel.File(first)))
 	// Version 0.3.0 has received the first bytes, under the name that it used.
-	p.gives(cmp.Or(err, p.to.Dir.Mkdir(incoming, 0o700), p.to.Dir.WriteFile(incoming+"/"+first.Sum, data[:100], 0o600)), "", 0)
+	p.gives(cmp.Or(err, p.to.Dir.Mkdir(incoming, 0o700), os.WriteFile(p.to.Dir.Name()+"/"+incoming+"/"+first.Sum, data[:100], 0o600)), "", 0)
 	d, err := p.to.Expect(t.Context(), parcel)
 	p.gives(err, "", 0)
 	p.gives(cmp.Or(p.to.Append(d, first.Sum, 100, data[100:]), p.to.Append(d, first.Sum, 0, data)), "", 0)

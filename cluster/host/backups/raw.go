@@ -6,14 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // BeginRaw is Begin for sparse raw files, NAME.raw, none of which may exist yet.
-func BeginRaw(dir *os.Root, names []string) (*Set, error) {
+func BeginRaw(dir fsproxy.Dir, names []string) (*Set, error) {
 	names = slices.Clone(names)
 	for i, name := range names {
 		if name == "" {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // The first backup of a series has the whole disks, most of which the other site may have already: in an earlier copy, or in the guest's old disks.
@@ -90,7 +90,7 @@ func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool
 
 // Cookbook writes the recipes of one image. It keeps no file open between them.
 type Cookbook struct {
-	dir   *os.Root
+	dir   fsproxy.Dir
 	keys  encryption.Keys
 	name  string
 	bytes int64
@@ -104,7 +104,7 @@ type Cookbook struct {
 type run struct{ inFile, onDisk, clusters int64 }
 
 // NewCookbook reads where the clusters of a parcel's image lie, of which the receiver has at bytes.
-func NewCookbook(dir *os.Root, p Parcel, piece Piece, at int64, keys encryption.Keys) (*Cookbook, error) {
+func NewCookbook(dir fsproxy.Dir, p Parcel, piece Piece, at int64, keys encryption.Keys) (*Cookbook, error) {
 	c := &Cookbook{dir: dir, keys: keys, name: stored(dir, p.File(piece)), bytes: piece.Bytes, At: at}
 	i, err := openImage(dir, c.name, keys)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
@@ -22,7 +23,8 @@ type CloneSource struct {
 }
 
 // BeginReflink is BeginRaw for files that are cloned from sources, by disk, as the guest's process requests (link.Cloner).
-func BeginReflink(dir *os.Root, names []string, sources []CloneSource) (*Set, error) {
+// dir must be local.
+func BeginReflink(dir fsproxy.Dir, names []string, sources []CloneSource) (*Set, error) {
 	s, err := BeginRaw(dir, names)
 	if err != nil {
 		return nil, err
@@ -32,7 +34,7 @@ func BeginReflink(dir *os.Root, names []string, sources []CloneSource) (*Set, er
 			continue
 		}
 		d.source, d.rawEnd = &sources[i], math.MaxInt64 // zeros must replace cloned data
-		if err := reflink.Prepare(d.file, d.source.File); err != nil {
+		if err := reflink.Prepare(d.file.(*os.File), d.source.File); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
 	}
@@ -58,9 +60,9 @@ func (s *Set) clonePiece(r *link.BackupReader, h link.StreamHeader) error {
 	}
 	next := h.Offset + h.Bytes
 	if d.source.Copy {
-		err = reflink.Copy(d.file, d.source.File, h.Offset, next)
+		err = reflink.Copy(d.file.(*os.File), d.source.File, h.Offset, next)
 	} else {
-		next, err = d.source.cloner.Piece(d.file, d.source.File, h.Offset, next)
+		next, err = d.source.cloner.Piece(d.file.(*os.File), d.source.File, h.Offset, next)
 	}
 	if err != nil {
 		return d.wrap(err)

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"maps"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,12 +18,13 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
 // Scan lists the backups of a guest in a directory and in its series folders. path is the directory's absolute path.
 // It reads headers and verification results, and no disk data.
-func Scan(ctx context.Context, dir *os.Root, path, guest string, keys encryption.Keys) ([]restorepoint.Point, error) {
+func Scan(ctx context.Context, dir fsproxy.Dir, path, guest string, keys encryption.Keys) ([]restorepoint.Point, error) {
 	points, err := Verify(ctx, dir, path, guest, Never, nil, keys)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ const Never time.Duration = math.MaxInt64
 
 // Verify reads back a guest's images in one directory, except those that were verified within maxAge, and lists its
 // backups. progress may be nil.
-func Verify(ctx context.Context, dir *os.Root, path, guest string, maxAge time.Duration, progress func(done, total int64), keys encryption.Keys) ([]restorepoint.Point, error) {
+func Verify(ctx context.Context, dir fsproxy.Dir, path, guest string, maxAge time.Duration, progress func(done, total int64), keys encryption.Keys) ([]restorepoint.Point, error) {
 	files, err := Folders{Owner: Owner{Guest: guest}}.images(dir)
 	if err != nil {
 		return nil, cause(err)
@@ -71,7 +71,7 @@ func Verify(ctx context.Context, dir *os.Root, path, guest string, maxAge time.D
 	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
 		points = append(points, c.point(path, guest, byNumber[number]))
 	}
-	return points, ctx.Err()
+	return points, cmp.Or(ctx.Err(), dir.Err())
 }
 
 // point describes the backup that consists of these checked images.

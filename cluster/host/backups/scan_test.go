@@ -88,7 +88,7 @@ func TestRawFilesAreNamedWhenAllAreComplete(t *testing.T) {
 		t.Errorf("over existing files: %v", err)
 	}
 	has("g-disk0.raw", "g-vars.raw")
-	if got, err := s.Dir.ReadFile("g-disk0.raw"); err != nil || len(got) != 512 || string(bytes.TrimRight(got, "\x00")) != "kept" {
+	if got, err := os.ReadFile(s.Dir.Name() + "/" + "g-disk0.raw"); err != nil || len(got) != 512 || string(bytes.TrimRight(got, "\x00")) != "kept" {
 		t.Errorf("%.20q, %v", got, err)
 	}
 }

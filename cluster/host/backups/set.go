@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
@@ -26,7 +26,7 @@ var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suf
 
 // Set is one backup under way: an image for each of a guest's disks. They get their names when all are whole.
 type Set struct {
-	dir    *os.Root
+	dir    fsproxy.Dir
 	number int
 	disks  []*disk   // nil: that one is left out
 	left   int       // so many are not whole yet
@@ -57,20 +57,20 @@ type Set struct {
 type disk struct {
 	name   string // of the series
 	newest int    // the number of its last image; 0: there is none
-	file   *os.File
+	file   fsproxy.File
 	writer *writer
 	why    string // the image is a full copy though there are others
 	whole  bool   // nobody writes to it any more
 	bytes  int64  // of the image, once it is whole
 	rawEnd int64  // end of the data written to a raw file
 
-	writeback durable.Flusher
+	writeback fsproxy.Flusher
 	source    *CloneSource // see BeginReflink
 }
 
 // Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
 // set's from now on.
-func Begin(dir *os.Root, names []string) (_ *Set, err error) {
+func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 	s := &Set{dir: dir, disks: make([]*disk, len(names))}
 	defer func() {
 		if err != nil {
@@ -105,14 +105,14 @@ func Begin(dir *os.Root, names []string) (_ *Set, err error) {
 }
 
 // lock makes an empty file that nobody else writes to. What a backup has left there that broke off is gone.
-func lock(dir *os.Root, name string) (*os.File, error) {
+func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
 	for range 100 {
 		f, err := dir.OpenFile(name, os.O_RDWR|os.O_CREATE|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o600)
 		if err != nil {
 			return nil, err
 		}
 		// Not every network file system has locks.
-		if err := flock(f, unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		if err := fsproxy.Flock(f, unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
 			f.Close()
 			return nil, fmt.Errorf("%s is being written by another backup", name)
 		}
@@ -125,27 +125,17 @@ func lock(dir *os.Root, name string) (*os.File, error) {
 			return nil, err
 		}
 		// Whoever had the lock may have given the file its name by now, and it must stay as it is.
-		if now, err := dir.Lstat(name); err == nil && os.SameFile(now, mine) {
+		if now, err := dir.Lstat(name); err == nil && fsproxy.SameFile(now, mine) {
 			if err := f.Truncate(0); err != nil {
 				f.Close()
 				return nil, err
 			}
+			fsproxy.RemoveIfAbandoned(f)
 			return f, nil
 		}
 		f.Close()
 	}
 	return nil, fmt.Errorf("another program keeps replacing %s", name)
-}
-
-func flock(f *os.File, how int) (err error) {
-	c, err := f.SyscallConn()
-	if err != nil {
-		return err
-	}
-	if control := c.Control(func(fd uintptr) { err = unix.Flock(int(fd), how) }); control != nil {
-		return control
-	}
-	return err
 }
 
 // found is an image of a directory, by its name.
@@ -154,7 +144,7 @@ type found struct {
 	number       int
 }
 
-func list(dir *os.Root) (all []found, err error) {
+func list(dir fsproxy.Dir) (all []found, err error) {
 	files, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {
 		return nil, err
@@ -326,28 +316,16 @@ func (s *Set) name() (string, error) {
 	}
 	for _, d := range s.disks {
 		if d != nil { // whoever reads the image asks whether somebody writes to it
-			_ = flock(d.file, unix.LOCK_UN)
+			_ = fsproxy.Flock(d.file, unix.LOCK_UN)
 		}
 	}
-	if err := syncDir(s.dir, "."); err != nil {
+	if err := fsproxy.SyncDir(s.dir, "."); err != nil {
 		return "", fmt.Errorf("sync the backup directory: %w", err)
 	}
 	if s.named = true; s.Stored != nil {
 		s.Stored()
 	}
 	return strings.Join(append(notes, s.Warnings...), "\n"), nil
-}
-
-// syncDir makes the names in a directory durable.
-func syncDir(root *os.Root, name string) error {
-	dir, err := root.Open(name)
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(dir.Sync(), dir.Close()); errors.Is(err, unix.EINVAL) {
-		return nil // the file system has nothing to make durable there
-	}
-	return err
 }
 
 // Made is the number of a backup that is whole, and the size of its images.
@@ -397,12 +375,12 @@ func (s *Set) Close() error {
 		}
 		// The name is this set's for as long as the file is open.
 		if mine, err := d.file.Stat(); err == nil {
-			if now, err := s.dir.Lstat(d.name + partial); err == nil && os.SameFile(now, mine) {
+			if now, err := s.dir.Lstat(d.name + partial); err == nil && fsproxy.SameFile(now, mine) {
 				errs = errors.Join(errs, s.dir.Remove(d.name+partial))
 			}
 		}
 		if d.source != nil && !s.named { // a failover may be the reason
-			go reflink.Release(d.file)
+			go reflink.Release(d.file.(*os.File))
 			continue
 		}
 		errs = errors.Join(errs, d.file.Close())

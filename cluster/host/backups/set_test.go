@@ -12,11 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 func begin(t *testing.T, dir string, names ...string) (*Set, error) {
 	t.Helper()
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

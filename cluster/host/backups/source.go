@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // Source is a disk that nobody writes to: a Chain, or a Raw file. It is safe for concurrent use.
@@ -49,8 +51,14 @@ func DataBytes(ctx context.Context, s Source) (n int64, err error) {
 
 // Raw is a disk in a file or on a block device, all of which is durable: before that a file system may report a hole where there are data.
 type Raw struct {
-	File  *os.File // nil: the disk has nothing but zeros
-	Bytes int64    // behind the end of the file there are zeros
+	File  fsproxy.File // nil: the disk has nothing but zeros
+	Bytes int64        // behind the end of the file there are zeros
+}
+
+// Local returns the file if it is open in this process, or nil.
+func (r Raw) Local() *os.File {
+	f, _ := r.File.(*os.File)
+	return f
 }
 
 // Size is that of the disk, in bytes.

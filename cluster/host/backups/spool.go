@@ -8,7 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
+
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // An age file can't be resumed, so a site that encrypts collects an incoming image in a spool file, and converts that when it is complete:
@@ -20,7 +21,7 @@ const (
 	spoolHeader = 16
 )
 
-func spoolPosition(spool *os.File) (image, end int64, err error) {
+func spoolPosition(spool fsproxy.File) (image, end int64, err error) {
 	var h [spoolHeader]byte
 	if _, err := spool.ReadAt(h[:], 0); err != nil && err != io.EOF {
 		return 0, 0, err
@@ -65,7 +66,7 @@ func (f Folders) incomingFile(p Piece) string {
 }
 
 // appendTo adds data to an incomingFile.
-func (f Folders) appendTo(file *os.File, data []byte, at int64) error {
+func (f Folders) appendTo(file fsproxy.File, data []byte, at int64) error {
 	if !f.Keys.Enabled() {
 		_, err := file.WriteAt(data, at)
 		return cmp.Or(err, file.Sync())
@@ -105,13 +106,13 @@ func (f Folders) unspool(ctx context.Context, p Piece) error {
 	if err != nil {
 		return errors.Join(err, f.Dir.Remove(p.waiting()+partial))
 	}
-	if err := syncDir(f.Dir, incoming); err != nil {
+	if err := fsproxy.SyncDir(f.Dir, incoming); err != nil {
 		return err
 	}
 	return f.Dir.Remove(p.waiting() + spoolSuffix)
 }
 
-func (f Folders) convertSpool(ctx context.Context, to, spool *os.File, size int64) error {
+func (f Folders) convertSpool(ctx context.Context, to, spool fsproxy.File, size int64) error {
 	image, err := newEncryptedFile(to, f.Keys.Current)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func tolerant(baseline cbt.Baseline) cbt.Baseline {
 // that contradict their checksum. Any damage fails the backup: only a running guest can be repaired.
 func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress func(at int64)) (mismatches int64, err error) {
 	from, _ := disk.(Raw)
-	if from.File == nil || s.raw {
+	if from.Local() == nil || s.raw {
 		return 0, s.Take(ctx, number, disk, progress)
 	}
 	if err := s.Resize(number, from.Size()); err != nil {
@@ -84,7 +84,7 @@ func (r Raw) stamp() cbt.Stamp {
 		writes = device.Count()
 		defer writes.Close()
 	}
-	return cbt.StampOf(r.File, writes)
+	return cbt.StampOf(r.Local(), writes)
 }
 
 // trackedDisk is a cbt.Disk.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 func TestStoppedGuestIsTracked(t *testing.T) {
@@ -24,7 +25,7 @@ func TestStoppedGuestIsTracked(t *testing.T) {
 	backUp := func(mode int, size int64) {
 		t.Helper()
 		f, err := os.OpenFile(path, mode, 0)
-		root, noRoot := os.OpenRoot(dir)
+		root, noRoot := fsproxy.OpenLocal(dir)
 		if err = errors.Join(err, noRoot); err != nil {
 			t.Fatal(err)
 		}

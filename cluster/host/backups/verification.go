@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -39,7 +40,7 @@ func verificationFile(i *image, generation int) string {
 }
 
 // lastGeneration finds the newest of an image's results by binary search: years of weekly ones may exist.
-func lastGeneration(dir *os.Root, i *image) int {
+func lastGeneration(dir fsproxy.Dir, i *image) int {
 	isLast := func(n int) bool {
 		_, err := dir.Lstat(verificationFile(i, n+1))
 		return err != nil
@@ -52,7 +53,7 @@ func lastGeneration(dir *os.Root, i *image) int {
 }
 
 // lastVerification returns the zero value if none is recorded.
-func lastVerification(dir *os.Root, i *image) (v verification) {
+func lastVerification(dir fsproxy.Dir, i *image) (v verification) {
 	file, err := dir.OpenFile(verificationFile(i, lastGeneration(dir, i)), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return v
@@ -65,7 +66,7 @@ func lastVerification(dir *os.Root, i *image) (v verification) {
 }
 
 // recordVerification stores a result if it can: the directory may be read-only or full. An image without a record is verified again.
-func recordVerification(dir *os.Root, i *image, damage error) verification {
+func recordVerification(dir fsproxy.Dir, i *image, damage error) verification {
 	v := verification{Sum: i.sum(), Time: time.Now().UTC()}
 	if damage != nil {
 		v.Damage = plain.Short(damage.Error(), damageMax)
@@ -113,7 +114,7 @@ func (s *Set) listedDamage(c *Chain) string {
 }
 
 // recordedDamage returns what an earlier verification found wrong with a chain; "" if nothing.
-func recordedDamage(dir *os.Root, c *Chain) string {
+func recordedDamage(dir fsproxy.Dir, c *Chain) string {
 	for _, i := range c.images {
 		if v := lastVerification(dir, i); v.Damage != "" {
 			return v.Damage
@@ -123,7 +124,7 @@ func recordedDamage(dir *os.Root, c *Chain) string {
 }
 
 // RecordDamage records the damage that reading the backup has run into. dir is the directory that it was opened in.
-func (w *Whole) RecordDamage(dir *os.Root) (found bool) {
+func (w *Whole) RecordDamage(dir fsproxy.Dir) (found bool) {
 	for _, c := range w.Disks {
 		for _, i := range c.images {
 			if i.damage != nil {

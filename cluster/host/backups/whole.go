@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -79,7 +79,7 @@ type Whole struct {
 }
 
 // OpenWhole opens a guest's backup of a number in a directory; 0: the newest. It fails unless all disks are there that were copied together.
-func OpenWhole(dir *os.Root, guest string, number int, keys encryption.Keys) (_ *Whole, err error) {
+func OpenWhole(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (_ *Whole, err error) {
 	files, err := list(dir)
 	if err != nil {
 		return nil, fmt.Errorf("look for backups: %w", cause(err))
@@ -114,7 +114,7 @@ func OpenWhole(dir *os.Root, guest string, number int, keys encryption.Keys) (_ 
 
 // Newest finds the backup of a guest that is of the latest moment, in a directory or in a plan's folders there, whoever has made it. Its images are
 // named by their disks, and below dir. What can't be read is passed over.
-func Newest(dir *os.Root, guest string, keys encryption.Keys) (images map[string]string) {
+func Newest(dir fsproxy.Dir, guest string, keys encryption.Keys) (images map[string]string) {
 	var newest time.Time
 	folders, _ := fs.Glob(dir.FS(), guest+".*") // no guest's name is a pattern
 	for _, name := range append(folders, ".") {
@@ -137,7 +137,7 @@ func Newest(dir *os.Root, guest string, keys encryption.Keys) (images map[string
 }
 
 // open opens the images of a backup, by the names of their disks.
-func (w *Whole) open(dir *os.Root, images map[string]string, keys encryption.Keys) error {
+func (w *Whole) open(dir fsproxy.Dir, images map[string]string, keys encryption.Keys) error {
 	var first *image
 	for _, disk := range slices.Sorted(maps.Keys(images)) {
 		c, err := openChain(dir, images[disk], keys)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // take makes the first backup of disks in a directory, which describes its guest.
@@ -60,7 +61,7 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 	take(t, other, disks)
 	backup(t, dir, []string{"g-disk0", "g-vars"}, [][]byte{disk, disks["vars"]}) // as before there were descriptions
 	backup(t, dir, []string{"g-disk0-disk0"}, [][]byte{disk})                    // of another guest
-	root, err := os.OpenRoot(dir)
+	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

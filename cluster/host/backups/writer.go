@@ -4,10 +4,11 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // writer writes one image. What it is given in any order replaces what the disk had there, at first what the image before has. It has to hear of the
@@ -30,7 +31,7 @@ type writer struct {
 	buf      [ClusterBytes]byte
 }
 
-func newWriter(f *os.File, size int64, base *Chain) *writer {
+func newWriter(f fsproxy.File, size int64, base *Chain) *writer {
 	n := tables(size)
 	return &writer{file: f, size: size, base: base, begin: make([]uint64, n), sums: make([]digest, n), end: ClusterBytes, at: -1}
 }

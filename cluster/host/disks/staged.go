@@ -119,9 +119,9 @@ func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(
 
 // fill gives an empty file a size and the data of a source, durably.
 func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell func(at int64)) error {
-	if raw, _ := from.(backups.Raw); raw.File != nil && Shareable(f.Name()) {
-		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.File, filepath.Dir(path)) == nil {
-			return cmp.Or(reflink.File(ctx, f, raw.File, size, tell), f.Sync())
+	if raw, _ := from.(backups.Raw); raw.Local() != nil && Shareable(f.Name()) {
+		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.Local(), filepath.Dir(path)) == nil {
+			return cmp.Or(reflink.File(ctx, f, raw.Local(), size, tell), f.Sync())
 		}
 	}
 	if err := f.Truncate(size); err != nil {

@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 )
 
@@ -30,7 +30,7 @@ type diskCheck struct {
 	*verifier
 	name string
 	disk backups.Raw
-	sums *os.File
+	sums fsproxy.File
 }
 
 // useSums receives the checksums of the blocks from an offset on.
@@ -65,7 +65,7 @@ func (d *diskCheck) readRange(offset, end int64, use useSums) error {
 		if _, err := d.disk.ReadAt(data, offset); err != nil {
 			return d.damaged(offset, err.Error())
 		}
-		_ = unix.Fadvise(int(d.disk.File.Fd()), 0, offset+int64(len(data)), unix.FADV_DONTNEED)
+		fsproxy.Fadvise(d.disk.File, 0, offset+int64(len(data)), unix.FADV_DONTNEED)
 		var sums []byte
 		for block := range slices.Chunk(data, blockBytes) {
 			sums = binary.LittleEndian.AppendUint64(sums, xxh3.Hash(block)^zeroHash)

@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -72,7 +73,7 @@ func WriteManifest(dir, guest string, d backups.Description) error {
 }
 
 // IsReflink reports whether a directory holds a reflink snapshot.
-func IsReflink(dir *os.Root) bool {
+func IsReflink(dir fsproxy.Dir) bool {
 	_, err := dir.Lstat(manifestFile)
 	return err == nil
 }
@@ -82,14 +83,14 @@ type Reflink struct {
 	manifest
 	Disks map[string]backups.Raw // by name
 
-	dir     *os.Root
-	sums    []*os.File // opened by Checked
+	dir     fsproxy.Dir
+	sums    []fsproxy.File // opened by Checked
 	last    verification
 	touched bool // a modification time differs from the manifest
 }
 
 // OpenReflink opens the snapshot in a directory, which must stay open. An empty guest matches any.
-func OpenReflink(dir *os.Root, guest string) (*Reflink, error) {
+func OpenReflink(dir fsproxy.Dir, guest string) (*Reflink, error) {
 	r := &Reflink{dir: dir, Disks: map[string]backups.Raw{}}
 	if err := r.open(guest); err != nil {
 		r.Close()
@@ -127,7 +128,7 @@ func (r *Reflink) open(guest string) error {
 }
 
 // openFile opens a regular file. The directory may be one that a user has named.
-func (r *Reflink) openFile(name string) (*os.File, fs.FileInfo, error) {
+func (r *Reflink) openFile(name string) (fsproxy.File, fs.FileInfo, error) {
 	f, err := r.dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, err
@@ -170,7 +171,7 @@ func (r *Reflink) ID(path string) string {
 }
 
 // ScanReflink is backups.Scan for a reflink snapshot.
-func ScanReflink(dir *os.Root, path, guest string) []restorepoint.Point {
+func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 	r := &Reflink{dir: dir, Disks: map[string]backups.Raw{}}
 	defer r.Close()
 	if err := r.open(guest); errors.Is(err, errOtherGuest) {

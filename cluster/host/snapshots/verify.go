@@ -16,6 +16,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -36,7 +37,7 @@ func (v verification) recent() bool { return time.Since(v.Time).Abs() < restorep
 
 // VerifyReflink verifies a snapshot, and records the result for ScanReflink. Damage is not an error.
 // siblings are the directories of the guest's other snapshots on this host, the closest in time first.
-func VerifyReflink(ctx context.Context, dir *os.Root, guest string, siblings []string, progress func(done, all int64)) error {
+func VerifyReflink(ctx context.Context, dir fsproxy.Dir, guest string, siblings []string, progress func(done, all int64)) error {
 	r, err := OpenReflink(dir, guest)
 	if err != nil {
 		return nil // ScanReflink reports it
@@ -59,12 +60,12 @@ func (r *Reflink) Suspect() bool { return r.touched || r.last.Damage != "" }
 func (r *Reflink) Check(ctx context.Context, progress func(done, all int64)) (map[string]int64, error) {
 	v := &verifier{Reflink: r, ctx: ctx, progress: progress, readOnly: true}
 	err := v.run()
-	return v.read, err
+	return v.read, cmp.Or(r.dir.Err(), err)
 }
 
 // CheckReflink is backups.Check for a reflink snapshot. It returns nothing for any other path. progress may be nil.
 func CheckReflink(ctx context.Context, path string, progress func(done, all int64)) (all []backups.Checked, err error) {
-	dir, err := os.OpenRoot(path + "/.") // never a FIFO
+	dir, err := fsproxy.OpenLocal(path + "/.") // never a FIFO
 	if err != nil {
 		return nil, nil // it may be an image
 	}
@@ -105,7 +106,7 @@ type verifier struct {
 func (v *verifier) findBase(siblings []string) {
 	v.hints = map[verification]bool{}
 	for _, path := range siblings {
-		dir, err := os.OpenRoot(path)
+		dir, err := fsproxy.OpenLocal(path)
 		if err != nil {
 			continue
 		}
@@ -153,11 +154,11 @@ func (v *verifier) run() (err error) {
 }
 
 func (v *verifier) record() error {
-	return v.replace(verificationFile, func(f *os.File) error { return json.NewEncoder(f).Encode(v.result) })
+	return v.replace(verificationFile, func(f fsproxy.File) error { return json.NewEncoder(f).Encode(v.result) })
 }
 
 // replace writes a file atomically. If a crash loses it, the verification is repeated.
-func (v *verifier) replace(name string, write func(*os.File) error) error {
+func (v *verifier) replace(name string, write func(fsproxy.File) error) error {
 	_ = v.dir.Remove(name + partial)
 	f, err := v.dir.OpenFile(name+partial, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -172,15 +173,16 @@ func (v *verifier) replace(name string, write func(*os.File) error) error {
 
 func (v *verifier) verifyDisk(name string) error {
 	d, file := diskCheck{verifier: v, name: name, disk: v.Disks[name]}, v.file(name)+sumsSuffix
-	_ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_DONTNEED) // read from the medium
+	fsproxy.Fadvise(d.disk.File, 0, 0, unix.FADV_DONTNEED) // read from the medium
 	// Readahead would queue megabytes ahead of guests' flushes, mostly of shared blocks that need no reading.
-	_ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_RANDOM)
-	defer func() { _ = unix.Fadvise(int(d.disk.File.Fd()), 0, 0, unix.FADV_NORMAL) }()
+	fsproxy.Fadvise(d.disk.File, 0, 0, unix.FADV_RANDOM)
+	defer fsproxy.Fadvise(d.disk.File, 0, 0, unix.FADV_NORMAL)
 	var err error
-	var baseSums *os.File
-	if v.base != nil && v.base.Disks[name].File != nil && !v.Suspect() {
-		baseSums, _, _ = v.base.openFile(file) // without them everything is read
-		defer baseSums.Close()
+	var baseSums fsproxy.File
+	if v.base != nil && v.base.Disks[name].Local() != nil && d.disk.Local() != nil && !v.Suspect() {
+		if baseSums, _, err = v.base.openFile(file); err == nil { // without them everything is read
+			defer baseSums.Close()
+		}
 	}
 	d.sums, _, err = v.openFile(file)
 	switch {
@@ -194,11 +196,11 @@ func (v *verifier) verifyDisk(name string) error {
 	case v.readOnly:
 		return d.readAll(func(int64, []byte) error { return nil })
 	}
-	return v.replace(file, func(f *os.File) error {
+	return v.replace(file, func(f fsproxy.File) error {
 		if d.sums = f; baseSums == nil {
 			return cmp.Or(f.Truncate(d.sumsSize()), d.readAll(d.store))
 		}
-		if err := reflink.File(v.ctx, f, baseSums, d.sumsSize(), func(int64) { v.progress(0, d.disk.Bytes) }); err != nil {
+		if err := reflink.File(v.ctx, f.(*os.File), baseSums.(*os.File), d.sumsSize(), func(int64) { v.progress(0, d.disk.Bytes) }); err != nil {
 			return err
 		}
 		return d.verify(true, d.store)
@@ -208,7 +210,7 @@ func (v *verifier) verifyDisk(name string) error {
 // verify passes the blocks that differ from the base to use, and compares the others if they are due.
 func (d *diskCheck) verify(hasBase bool, use useSums) error {
 	if hasBase {
-		err := reflink.Diff(d.disk.File, d.base.Disks[d.name].File, d.disk.Bytes, func(offset, end int64) error { return d.readRange(offset, end, use) })
+		err := reflink.Diff(d.disk.Local(), d.base.Disks[d.name].Local(), d.disk.Bytes, func(offset, end int64) error { return d.readRange(offset, end, use) })
 		if err != nil {
 			return err
 		}

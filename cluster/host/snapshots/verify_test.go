@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
@@ -59,7 +60,7 @@ func testVerify(t *testing.T, top string) {
 	}
 	expect := func(what, path string, damaged bool, read int64, siblings ...string) restorepoint.Point {
 		t.Helper()
-		dir := value(os.OpenRoot(path))
+		dir := value(fsproxy.OpenLocal(path))
 		defer dir.Close()
 		v := &verifier{Reflink: value(OpenReflink(dir, "g")), ctx: t.Context(), progress: func(int64, int64) {}}
 		defer v.Close()
@@ -82,7 +83,7 @@ func testVerify(t *testing.T, top string) {
 	}
 	loses := func(path string, offset int64) {
 		t.Helper()
-		dir := value(os.OpenRoot(path))
+		dir := value(fsproxy.OpenLocal(path))
 		defer dir.Close()
 		r := value(OpenReflink(dir, "g"))
 		defer r.Close()

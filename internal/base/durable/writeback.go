@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writebackBytes is how much of a bulk write is handed to the storage at a time.
-const writebackBytes = 512 << 10
+// WritebackBytes is how much of a bulk write is handed to the storage at a time.
+const WritebackBytes = 512 << 10
 
 // Writeback keeps a bulk writer from filling the page cache and then the device's queue, behind which guests' flushes
 // would wait. It makes nothing durable. The zero value is ready.
@@ -18,7 +18,7 @@ type Writeback struct{ pending int }
 
 // Wrote is called after n bytes were written. The kernel reports a failed writeback only once, so an error is final.
 func (w *Writeback) Wrote(f *os.File, n int) error {
-	if w.pending += n; w.pending < writebackBytes {
+	if w.pending += n; w.pending < WritebackBytes {
 		return nil
 	}
 	w.pending = 0
@@ -73,5 +73,5 @@ func (w *Flusher) WroteAt(f *os.File, offset int64, n int) error {
 
 // flushBytes grows with the latency of a flush, so that hard disks and file servers keep their throughput.
 func flushBytes(latency time.Duration) int {
-	return min(max(1, int(latency.Milliseconds()))*writebackBytes, steadyBytes)
+	return min(max(1, int(latency.Milliseconds()))*WritebackBytes, steadyBytes)
 }

@@ -45,9 +45,9 @@ func TestFlusherFillsItsBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	w := Flusher{Batch: 4 * writebackBytes}
+	w := Flusher{Batch: 4 * WritebackBytes}
 	for i := 1; i <= 4; i++ {
-		if err := w.Wrote(f, writebackBytes); err != nil || (w.pending == 0) != (i == 4) {
+		if err := w.Wrote(f, WritebackBytes); err != nil || (w.pending == 0) != (i == 4) {
 			t.Errorf("write %d: %d bytes are not flushed, %v", i, w.pending, err)
 		}
 	}

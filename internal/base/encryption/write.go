@@ -3,7 +3,6 @@ package encryption
 import (
 	"errors"
 	"io"
-	"os"
 
 	"filippo.io/age"
 )
@@ -47,13 +46,19 @@ var ErrOutOfOrder = errors.New("an encrypted file must be written in ascending o
 
 // File stands in for an os.File that is written at ascending offsets and then synced once.
 type File struct {
-	file   *os.File
+	file   WriteSyncer
 	stream io.WriteCloser
 	size   int64
 }
 
+// WriteSyncer is what a File writes to.
+type WriteSyncer interface {
+	io.Writer
+	Sync() error
+}
+
 // NewFile begins to encrypt into an empty file.
-func NewFile(f *os.File, p PublicKey) (*File, error) {
+func NewFile(f WriteSyncer, p PublicKey) (*File, error) {
 	stream, err := age.Encrypt(f, p)
 	return &File{file: f, stream: stream}, err
 }

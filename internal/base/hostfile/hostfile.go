@@ -191,7 +191,7 @@ func (t Targets) enter(path string) (*os.File, error) {
 	}
 	at, err := find(dir)
 	if err == nil {
-		err = t.check(newLocation(filepath.Join(at.path, filepath.Base(path))))
+		err = t.check(path, newLocation(filepath.Join(at.path, filepath.Base(path))))
 	}
 	if err != nil {
 		dir.Close()
@@ -200,12 +200,17 @@ func (t Targets) enter(path string) (*os.File, error) {
 	return dir, nil
 }
 
-func (t Targets) check(at location) error {
+func (t Targets) check(path string, at location) error {
 	if slices.ContainsFunc(t.Closed, at.in) {
 		return fmt.Errorf("%w: %s is in a location reserved for Pollux", ErrForbidden, at)
 	}
 	if len(t.Dirs) > 0 {
-		if !slices.ContainsFunc(t.Dirs, at.in) {
+		// Directories whose names match come first: the others may be on a hung file server.
+		likely := slices.DeleteFunc(slices.Clone(t.Dirs), func(dir string) bool {
+			prefix := strings.TrimSuffix(filepath.Clean(dir), "/") + "/"
+			return !strings.HasPrefix(path, prefix) && !strings.HasPrefix(at.path, prefix)
+		})
+		if !slices.ContainsFunc(append(likely, t.Dirs...), at.in) {
 			return fmt.Errorf("%w: dumps go to %s here (`dumps` under [files] in this host's configuration)", ErrForbidden, strings.Join(t.Dirs, ", "))
 		}
 		return nil

@@ -207,7 +207,7 @@ func TestDumpsStayOutOfTheSystem(t *testing.T) {
 		"/etc/cron.d/x": ErrForbidden, "/usr/lib/x": ErrForbidden, "/root/.ssh/authorized_keys": ErrForbidden, "/var/spool/cron/crontabs/root": ErrForbidden,
 		"/var/tmp/x": nil, "/root/x": nil, "/srv/x": nil,
 	} {
-		if err := (Targets{}).check(newLocation(path)); !errors.Is(err, want) {
+		if err := (Targets{}).check("", newLocation(path)); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}

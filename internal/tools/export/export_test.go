@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 const unit = backups.ClusterBytes
@@ -108,7 +109,7 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 	disk, o := make([]byte, 40*unit+512), Options{Sums: b.path("sums")}
 	rand.Read(disk[:36*unit])
 	b.changes(o, [][]byte{disk}, fmt.Sprintln(0, len(disk)))
-	dir, err := os.OpenRoot(b.dir)
+	dir, err := fsproxy.OpenLocal(b.dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // The process tells the daemon what its disks hold, and hears what has become of it. Nothing that is not whole keeps a name.
@@ -27,7 +28,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		root, err := os.OpenRoot(dir)
+		root, err := fsproxy.OpenLocal(dir)
 		if err != nil {
 			return err
 		}

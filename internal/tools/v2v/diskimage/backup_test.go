@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // A backup is restored from its image and those that it builds on, without qemu-img. What is damaged is refused.
@@ -18,7 +19,7 @@ func TestRestoreABackup(t *testing.T) {
 	disk := make([]byte, 40<<20)
 	for n := range 3 {
 		copy(disk[n<<23:], bytes.Repeat([]byte{byte(n + 1)}, 3<<20))
-		root, err := os.OpenRoot(dir)
+		root, err := fsproxy.OpenLocal(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
