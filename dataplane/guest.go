@@ -16,9 +16,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/boot"
 	"github.com/pollux-ha/pollux/vmm/cpu"
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/smbios"
 	"github.com/pollux-ha/pollux/vmm/tap"
-	"github.com/pollux-ha/pollux/vmm/virtio"
 )
 
 // builtinLedger is the kernel that is in the program.
@@ -34,7 +34,7 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 		FirstSlot: cfg.Spec.FirstSlot(),
 	}
 	m.Identity = identity(cfg)
-	m.Screen = cfg.Spec.Screen
+	m.Screen, m.BootDisk = cfg.Spec.Screen, cfg.Spec.BootDisk
 	var err error
 	if text := cfg.Spec.CPU.Model; text != "" {
 		model, err := cpu.ParseModel(text)
@@ -74,12 +74,13 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 
 func diskConfig(d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
 	logical, physical := d.Blocks()
-	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == pact.BusNVMe, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues, LogicalBlock: logical, PhysicalBlock: physical}
+	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == pact.BusNVMe, SATA: d.Bus == pact.BusSATA, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues, LogicalBlock: logical, PhysicalBlock: physical}
 }
 
-func netConfig(n pact.NetSpec, t virtio.Tap) (vmm.NetConfig, error) {
+func netConfig(n pact.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
 	mac, err := net.ParseMAC(n.MAC)
-	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.VLAN)}, err
+	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.VLAN),
+		E1000: n.Model == pact.NICE1000, SlotNumber: uint32(n.SlotNumber)}, err
 }
 
 // identity is what the guest's machine says of itself. Both hosts come to the same.
@@ -124,15 +125,15 @@ func bootDigest(kernel string, m vmm.Config) checkpoint.Digest {
 }
 
 // tapOpener opens a tap by its name, in a network namespace.
-type tapOpener func(netns, name string, o tap.Options) (virtio.Tap, error)
+type tapOpener func(netns, name string, o tap.Options) (netio.Tap, error)
 
 // openTap opens a tap, in the network namespace at path where one is named.
-func openTap(netns, name string, o tap.Options) (virtio.Tap, error) {
+func openTap(netns, name string, o tap.Options) (netio.Tap, error) {
 	if netns == "" {
 		return tap.Open(name, o)
 	}
 	type result struct {
-		tap virtio.Tap
+		tap netio.Tap
 		err error
 	}
 	// The thread is never unlocked: it ends with its goroutine, and its namespace with it.

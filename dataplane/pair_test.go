@@ -30,10 +30,10 @@ import (
 	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm/kvm"
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
-	"github.com/pollux-ha/pollux/vmm/virtio"
 )
 
 const (
@@ -267,7 +267,7 @@ func (r *raft) launch(party pact.Party, dir, certs string) *member {
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(party.Host)
 	ctx, cancel := context.WithCancel(context.Background())
 	var err error
-	m.p, err = start(ctx, cfg, log, func(string, string, tap.Options) (virtio.Tap, error) { return nic, nil })
+	m.p, err = start(ctx, cfg, log, func(string, string, tap.Options) (netio.Tap, error) { return nic, nil })
 	if err != nil {
 		cancel()
 		t.Fatal(err)

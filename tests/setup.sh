@@ -158,6 +158,7 @@ lab)
 	[ -e /usr/lib/grub/x86_64-efi ] || missing="$missing grub-efi-amd64-bin"
 	[ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing="$missing ovmf"
 	need swtpm swtpm
+	[ -e /usr/lib/ipxe/ipxe.lkrn ] || missing="$missing ipxe"
 	need ssh-keygen openssh-client
 	;;
 night)

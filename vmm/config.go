@@ -12,10 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 	"github.com/pollux-ha/pollux/vmm/legacy"
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/smbios"
 	"github.com/pollux-ha/pollux/vmm/tpm"
-	"github.com/pollux-ha/pollux/vmm/virtio"
 )
 
 // Config says what machine to build. Both hosts of a pair build theirs from the same one.
@@ -31,6 +31,8 @@ type Config struct {
 
 	// Firmware boots the machine from its own disks instead of a kernel.
 	Firmware *FirmwareConfig
+	// BootDisk is the one of Disks that Firmware tries first; nil: the first, unless UEFI variables say otherwise.
+	BootDisk *int
 	// Screen gives the machine a screen, a keyboard and a mouse. Without Firmware nobody finds them.
 	Screen bool
 
@@ -117,12 +119,12 @@ type BlockFile interface {
 
 // DiskConfig is one disk of the guest.
 type DiskConfig struct {
-	File     BlockFile
-	Slot     int  // for hot plug; 0: none
-	NVMe     bool // else it is a virtio disk
-	ReadOnly bool
-	Serial   string // empty: pollux-<index>
-	Queues   int    // request queues; 0: one for each vCPU, at most 4
+	File       BlockFile
+	Slot       int  // for hot plug; 0: none
+	NVMe, SATA bool // at most one; else it is a virtio disk
+	ReadOnly   bool
+	Serial     string // empty: pollux-<index>
+	Queues     int    // request queues; 0: one for each vCPU, at most 4
 	// LogicalBlock and PhysicalBlock are powers of two, in bytes; 0: 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
 }
@@ -160,11 +162,14 @@ type TPMConfig struct {
 
 // NetConfig is one network interface of the guest.
 type NetConfig struct {
-	Tap  virtio.Tap // tap.Open makes one; the NIC has as many queue pairs as it has queues
-	MAC  net.HardwareAddr
-	Slot int  // for hot plug; 0: none
-	MTU  int  // what the guest is told; 0: nothing, which means 1,500
-	USO  bool // segmentation offload for UDP, for which the tap has been opened
+	Tap   netio.Tap // tap.Open makes one; the NIC has as many queue pairs as it has queues
+	MAC   net.HardwareAddr
+	Slot  int  // for hot plug; 0: none
+	MTU   int  // what the guest is told; 0: nothing, which means 1,500
+	USO   bool // segmentation offload for UDP, for which the tap has been opened
+	E1000 bool // else it is a virtio NIC
+	// SlotNumber is what ACPI calls the slot of a NIC without a Slot in a machine with Firmware; 0: nothing.
+	SlotNumber uint32
 	// SwitchControl lets frames pass that switches act upon, spanning tree's for example.
 	SwitchControl bool
 	VLAN          uint16 // of which the NIC is an access port; 0: frames pass unchanged

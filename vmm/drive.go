@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -70,6 +71,11 @@ func (m *Machine) bootOrder() (slots []int) {
 	}
 	for slot := m.cfg.FirstSlot; slot != 0 && slot <= platform.LastSlot; slot++ {
 		slots = append(slots, slot)
+	}
+	if m.cfg.BootDisk != nil {
+		if d, ok := m.devices.disks.at(*m.cfg.BootDisk); ok {
+			slots = slices.Insert(slices.DeleteFunc(slots, func(slot int) bool { return slot == d.Slot() }), 0, d.Slot())
+		}
 	}
 	if m.devices.drives == nil {
 		return slots

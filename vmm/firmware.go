@@ -50,9 +50,10 @@ func (m *Machine) addFirmware(host *pci.Host) error {
 	}
 	about.PS2 = m.cfg.Screen
 	about.BIOS = m.hasBIOS()
+	about.SlotNumbers = m.cfg.slotNumbers()
 	files := about.Files()
-	if about.BIOS || m.cfg.Drive != nil && m.cfg.Drive.SATA {
-		files = append(files, firmware.BootOrder(m.bootOrder))
+	if about.BIOS || m.cfg.BootDisk != nil || m.cfg.Drive != nil && m.cfg.Drive.SATA {
+		files = append(files, firmware.BootOrder(m.bootOrder, about.BIOS))
 	}
 	if about.BIOS {
 		host.ExtendMemory(platform.BIOSPCIMemoryEnd)

@@ -12,7 +12,6 @@ import (
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
-	"github.com/pollux-ha/pollux/vmm/virtio"
 )
 
 // Hot plug has two halves. That a machine has a device is the host's matter: AddDisk, AddNet and Remove. That the guest sees it is part of the
@@ -137,7 +136,7 @@ func (m *Machine) Remove(slot int) error {
 	p, d := &m.plugs, &m.devices
 	device := p.at(slot)
 	disk, isDisk := device.(diskDevice)
-	net, isNet := device.(*virtio.Net)
+	net, isNet := device.(netDevice)
 	if !(isDisk && d.disks.dropLast(disk) || isNet && d.nets.dropLast(net)) {
 		m.Unlock()
 		return fmt.Errorf("slot %d has neither the last disk nor the last NIC", slot)

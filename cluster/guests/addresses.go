@@ -17,7 +17,7 @@ func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment) 
 			continue
 		}
 		for i, n := range nets {
-			for _, o := range slices.Concat(a.Spec.Nets, a.Waiting.AddCards) {
+			for _, o := range slices.Concat(a.Spec.Nets, a.Next().Nets) {
 				if strings.EqualFold(n.MAC, o.MAC) && n.Bridge == o.Bridge {
 					return fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge)
 				}

@@ -25,6 +25,14 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	if err != nil {
 		return with, nil, err
 	}
+	for i, bus := range h.DiskBuses {
+		if err := bus.CheckDisk(); err != nil {
+			return with, nil, fmt.Errorf("%w: disk %d: %w", refusal.ErrRefused, i, err)
+		}
+	}
+	if err := r.p.Node.CheckCommand(pact.Command{Hardware: h}); err != nil {
+		return with, nil, err
+	}
 	with, refused := a.With(h)
 	if refused != "" {
 		return with, nil, fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
@@ -55,7 +63,22 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			return with, nil, err
 		}
 	}
+	if a.Runs() && (pact.Spec{Disks: h.AddDisks, Nets: h.AddCards}).HasEmulatedDevices() {
+		if err := r.p.Hosts.CheckEmulation(ctx, a); err != nil {
+			return with, nil, err
+		}
+	}
+	if next.Firmware != a.Next().Firmware { // its flash memory holds the other kind, so it is like a new guest
+		if err := r.p.Hosts.CheckFirmware(ctx, pact.Assignment{Guest: guest, Spec: next, CurrentDisk: a.CurrentDisk}); err != nil {
+			return with, nil, err
+		}
+	}
 	warnings, err = r.p.Hosts.CheckFit(ctx, later, false)
+	for i, d := range a.Spec.Disks {
+		if a.Runs() && d.Bus == pact.BusSATA && with.Spec.Disks[i].SizeBytes > d.SizeBytes {
+			warnings = append(warnings, fmt.Sprintf("disk %d is a SATA disk, so the guest sees its new size only after a reboot", i))
+		}
+	}
 	return with, warnings, err
 }
 
@@ -79,7 +102,7 @@ func more(before, s pact.Spec) pact.Spec {
 		}
 	}
 	for i, n := range s.Nets {
-		if i >= len(before.Nets) || n.Network() != before.Nets[i].Network() {
+		if i >= len(before.Nets) || n.Network() != before.Nets[i].Network() || n.MAC != before.Nets[i].MAC {
 			m.Nets = s.Nets
 		}
 	}
@@ -124,8 +147,14 @@ func hardware(s pact.Spec, change pact.Hardware) map[string]any {
 		sizes[i] = d.SizeBytes
 	}
 	all := map[string]any{"memory_bytes": s.MemoryBytes, "cpus": s.CPUs, "disk_bytes": sizes}
-	if len(change.Cards)+len(change.AddCards)+len(change.RemoveCards) > 0 {
+	if len(change.Cards)+len(change.NICs)+len(change.AddCards)+len(change.RemoveCards) > 0 {
 		all["network_cards"] = s.Nets
+	}
+	if len(change.DiskBuses)+len(change.PhysicalBlocks) > 0 {
+		all["disks"] = s.Disks
+	}
+	if change.Firmware != "" || change.BootDisk != nil {
+		all["firmware"], all["boot_disk"] = s.Firmware, s.BootsFrom()
 	}
 	if change.Screen != nil {
 		all["screen"] = s.Screen

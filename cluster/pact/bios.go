@@ -3,13 +3,17 @@ package pact
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // FirmwareBIOS is a legacy BIOS: SeaBIOS as the distribution packages it.
 const FirmwareBIOS = "bios"
 
-// Level is the cluster level that the values of the spec's older fields need.
+// Level is the cluster level that the spec's firmware and devices need.
 func (s Spec) Level() int {
+	if s.BootDisk != nil || s.HasEmulatedDevices() || slices.ContainsFunc(s.Nets, func(n NetSpec) bool { return n.SlotNumber != 0 }) {
+		return 5
+	}
 	if s.Firmware == FirmwareBIOS {
 		return 4
 	}
@@ -26,9 +30,9 @@ func (s Spec) checkBIOS() error {
 	if s.Trust != (Trust{}) {
 		return errors.New("trust: Secure Boot and a TPM are for guests with firmware = \"uefi\"")
 	}
-	if len(s.Disks) > 0 {
-		if logical, _ := s.Disks[0].Blocks(); logical != SectorBytes {
-			return fmt.Errorf("disk 0: a BIOS boots only from logical blocks of %d bytes: use firmware = \"uefi\" for blocks of %d", SectorBytes, logical)
+	if n := s.BootsFrom(); n >= 0 && n < len(s.Disks) {
+		if logical, _ := s.Disks[n].Blocks(); logical != SectorBytes {
+			return fmt.Errorf("disk %d: a BIOS boots only from logical blocks of %d bytes: use firmware = \"uefi\" for blocks of %d", n, SectorBytes, logical)
 		}
 	}
 	return nil

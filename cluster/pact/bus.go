@@ -3,6 +3,7 @@ package pact
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // Bus is the kind of device by which a guest sees a disk or its drives. Empty is BusVirtio.
@@ -11,15 +12,29 @@ type Bus string
 const (
 	BusVirtio Bus = "virtio"
 	BusNVMe   Bus = "nvme" // for disks
-	BusSATA   Bus = "sata" // for drives
+	BusSATA   Bus = "sata"
 )
 
 // CheckDisk says why a disk can't be on the bus.
 func (b Bus) CheckDisk() error {
-	if b != "" && b != BusVirtio && b != BusNVMe {
-		return fmt.Errorf("bus = %q: a disk is on virtio or nvme", string(b))
+	if b != "" && b != BusVirtio && b != BusNVMe && b != BusSATA {
+		return fmt.Errorf("bus = %q: a disk is on virtio, sata or nvme", string(b))
 	}
 	return nil
+}
+
+// HasEmulatedDevices reports a SATA disk or an e1000 NIC, which programs before level 5 would take for virtio devices.
+func (s Spec) HasEmulatedDevices() bool {
+	return slices.ContainsFunc(s.Disks, func(d DiskSpec) bool { return d.Bus == BusSATA }) ||
+		slices.ContainsFunc(s.Nets, func(n NetSpec) bool { return n.Model == NICE1000 })
+}
+
+// Level is the cluster level that the values of the older fields need.
+func (h Hardware) Level() int {
+	if slices.Contains(h.DiskBuses, BusSATA) {
+		return 5
+	}
+	return Spec{Disks: h.AddDisks}.Level()
 }
 
 // CheckDrives says why drives can't be on the bus.
@@ -44,8 +59,8 @@ func (s *Spec) setBuses(buses []Bus) (refused string) {
 		return fmt.Sprintf("the guest has %d disks, and no disk %d", len(s.Disks), len(buses)-1)
 	}
 	for i, b := range buses {
-		if err := b.CheckDisk(); err != nil {
-			return fmt.Sprintf("disk %d: %v", i, err)
+		if b.CheckDisk() != nil { // in the released words, which are part of the state
+			return fmt.Sprintf("disk %d: bus = %q: a disk is on virtio or nvme", i, string(b))
 		}
 		if d := &s.Disks[i]; b != "" && b.short() != d.Bus.short() {
 			d.Bus = b.short()

@@ -70,11 +70,11 @@ func TestDrivesOnSATA(t *testing.T) {
 
 func TestBusesOfASpec(t *testing.T) {
 	for says, change := range map[string]func(*Spec){
-		"a disk is on virtio or nvme": func(s *Spec) { s.Disks = []DiskSpec{{SizeBytes: 1 << 20, Bus: BusSATA}} },
-		"on virtio or sata":           func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: "ide"} },
-		"and no drive":                func(s *Spec) { s.CDROM.Bus = BusSATA },
-		"needs the bus sata":          func(s *Spec) { s.CDROM = CDROM{Drive: true, Second: Disc{Medium: "/srv/b.iso"}} },
-		"medium: ":                    func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: BusSATA, Second: Disc{Medium: "/srv/b\x00.iso"}} },
+		"a disk is on virtio, sata or nvme": func(s *Spec) { s.Disks = []DiskSpec{{SizeBytes: 1 << 20, Bus: "ide"}} },
+		"on virtio or sata":                 func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: "ide"} },
+		"and no drive":                      func(s *Spec) { s.CDROM.Bus = BusSATA },
+		"needs the bus sata":                func(s *Spec) { s.CDROM = CDROM{Drive: true, Second: Disc{Medium: "/srv/b.iso"}} },
+		"medium: ":                          func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: BusSATA, Second: Disc{Medium: "/srv/b\x00.iso"}} },
 	} {
 		s := spec()
 		if change(s); s.Validate() == nil || !strings.Contains(s.Validate().Error(), says) {
@@ -89,7 +89,7 @@ func TestDiskChangesItsBus(t *testing.T) {
 	w.must(toProtected...)
 	set := func(buses ...Bus) Command { return Command{Kind: SetHardware, Hardware: Hardware{DiskBuses: buses}} }
 	w.must(set(BusNVMe), Command{Kind: SetHardware, Hardware: Hardware{AddDisks: []DiskSpec{{SizeBytes: 1 << 20}}}})
-	w.refused(set(BusSATA))
+	w.refused(set("ide"))
 	w.refused(set("", BusNVMe)) // it is being plugged in
 	if a := w.must(Command{Kind: Stop, By: a1}, Command{Kind: SetDesired, Desired: DesiredStopped}); a.Spec.Disks[0].Bus != BusNVMe || a.Spec.Disks[1].Bus != "" || !a.Waiting.IsZero() {
 		t.Errorf("after the stop: %+v, and %+v waits", a.Spec.Disks, a.Waiting)

@@ -16,6 +16,13 @@ type Hardware struct {
 	DiskBytes []uint64 `json:"disk_bytes,omitempty"`
 	// DiskBuses are the new buses of disks, by their numbers.
 	DiskBuses []Bus `json:"disk_buses,omitempty"`
+	// PhysicalBlocks are the new physical sector sizes of disks, by their numbers.
+	PhysicalBlocks []uint32 `json:"physical_blocks,omitempty" level:"5"`
+	// Firmware and BootDisk are the Spec's.
+	Firmware string `json:"firmware,omitempty" level:"5"`
+	BootDisk *int   `json:"boot_disk,omitempty" level:"5"`
+	// NICs are new models and MAC addresses.
+	NICs []NICChange `json:"nics,omitempty" level:"5"`
 	// Cards are changes of network cards.
 	Cards []CardChange `json:"cards,omitempty"`
 	// RemoveDisks and RemoveCards are numbers, and have to be the last ones: the others keep theirs, and their names within the guest.
@@ -55,7 +62,8 @@ const (
 // IsZero says that nothing is to change.
 func (h Hardware) IsZero() bool {
 	return h.MemoryBytes == 0 && h.CPUs == 0 && len(h.DiskBuses) == 0 && len(h.DiskBytes) == 0 && len(h.Cards) == 0 && len(h.RemoveDisks) == 0 && len(h.RemoveCards) == 0 &&
-		len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack
+		len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack &&
+		len(h.PhysicalBlocks) == 0 && h.Firmware == "" && h.BootDisk == nil && len(h.NICs) == 0
 }
 
 // maxGrowths is how often a disk can be made larger.
@@ -84,6 +92,9 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 		func() string { return s.setTrust(h.Trust) },
 		func() string { return s.growDisks(h.DiskBytes) },
 		func() string { return s.setBuses(h.DiskBuses) },
+		func() string { return s.setPhysicalBlocks(h.PhysicalBlocks) },
+		func() string { return s.setBoot(h.Firmware, h.BootDisk) },
+		func() string { return s.changeNICs(h.NICs) },
 		func() string { return s.changeCards(h.Cards) },
 		func() (why string) { s.Disks, why = withoutLast(s.Disks, h.RemoveDisks, "disk"); return why },
 		func() (why string) { s.Nets, why = withoutLast(s.Nets, h.RemoveCards, "network card"); return why },
@@ -105,7 +116,8 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 
 // cold says that it has something that a process can't get before it runs the guest.
 func (h Hardware) cold(s Spec) bool {
-	return h.Devices() || !s.hasBuses(h.DiskBuses) || !s.has(Hardware{MemoryBytes: h.MemoryBytes, CPUs: h.CPUs, Clock: h.Clock, Identity: h.Identity, Trust: h.Trust, Screen: h.Screen})
+	h.DiskBytes, h.Cards = nil, nil
+	return h.Devices() || !s.has(h)
 }
 
 func (s *Spec) growDisks(sizes []uint64) (refused string) {
@@ -192,7 +204,8 @@ func (s Spec) has(h Hardware) bool {
 	}
 	return s.hasBuses(h.DiskBuses) && (h.MemoryBytes == 0 || h.MemoryBytes == s.MemoryBytes) && (h.CPUs == 0 || h.CPUs == s.CPUs) &&
 		(h.Clock == "" || h.Clock == s.Clock) && (h.Identity == nil || *h.Identity == s.Identity) && (h.Trust == nil || *h.Trust == s.Trust) &&
-		(h.Screen == nil || *h.Screen == s.Screen) &&
+		(h.Screen == nil || *h.Screen == s.Screen) && (h.Firmware == "" || h.Firmware == s.Firmware) && s.hasBootDisk(h.BootDisk) &&
+		s.hasPhysicalBlocks(h.PhysicalBlocks) && s.hasNICs(h.NICs) &&
 		endsWith(s.Disks, h.AddDisks, h.RemoveDisks, func(a, b DiskSpec) bool { return a.SizeBytes == b.SizeBytes && a.Serial == b.Serial }) &&
 		endsWith(s.Nets, h.AddCards, h.RemoveCards, func(a, b NetSpec) bool { return a.MAC == b.MAC })
 }

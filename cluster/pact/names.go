@@ -161,7 +161,7 @@ func (s Spec) Validate() error {
 	errs = append(errs, s.checkPolicies()...)
 	errs = append(errs, s.CDROM.validate()...)
 	errs = append(errs, s.Identity.check()...)
-	errs = append(errs, s.checkTrust(), s.checkBIOS(), CheckOutputMode(s.Mode))
+	errs = append(errs, s.checkTrust(), s.checkBIOS(), s.checkBootDisk(), CheckOutputMode(s.Mode))
 	if s.Clock != "" {
 		if err := CheckClock(s.Clock); err != nil {
 			errs = append(errs, err)
@@ -185,10 +185,13 @@ func (s Spec) Validate() error {
 			need(macSyntax.MatchString(n.MAC), "network card %d: mac = %q: write it with colons, like 52:54:00:12:34:56", i, n.MAC)
 		}
 		take(names.Network(n.Bridge), "network card %d: bridge", i)
+		take(n.checkModel(), "network card %d", i)
+		need(n.SlotNumber == 0 || n.Slot == 0 && s.Firmware != "", "network card %d: slot_number is only for NICs that a guest with firmware is created with", i)
 		take(CheckVLAN(n.VLAN), "network card %d", i)
 		need(n.Queues >= 0 && n.Queues <= MaxQueues, "network card %d: queues = %d: at most %d pairs", i, n.Queues, MaxQueues)
 		need(n.MTU == 0 || n.MTU >= MinMTU && n.MTU <= MaxMTU, "network card %d: mtu = %d: between %d and %d, or none for 1500", i, n.MTU, MinMTU, MaxMTU)
 		for j, o := range s.Nets[:i] {
+			need(n.SlotNumber == 0 || n.SlotNumber != o.SlotNumber, "network cards %d and %d have the same slot_number", j, i)
 			need(!strings.EqualFold(o.MAC, n.MAC), "network cards %d and %d have the same mac %s", j, i, n.MAC)
 		}
 	}

@@ -141,6 +141,8 @@ type Spec struct {
 	CPUs        int        `json:"cpus"`
 	Disks       []DiskSpec `json:"disks,omitempty"`
 	Nets        []NetSpec  `json:"nets,omitempty"`
+	// BootDisk is the number of the disk that the firmware tries first. nil: disk 0, or what the UEFI variables say.
+	BootDisk *int `json:"boot_disk,omitempty" level:"5"`
 	// OnPanic says what becomes of a guest whose kernel has panicked or that its watchdog gave up. Empty is PanicRestart.
 	OnPanic PanicPolicy `json:"on_panic,omitempty"`
 	// OnPoweroff is what happens when the guest powers itself off. Empty is PoweroffStop.
@@ -214,7 +216,7 @@ type DiskSpec struct {
 	// 0 stands for DefaultLogicalBlock and DefaultPhysicalBlock.
 	LogicalBlock  uint32 `json:"logical_block,omitempty" level:"2"`
 	PhysicalBlock uint32 `json:"physical_block,omitempty" level:"2"`
-	// Bus is BusVirtio or BusNVMe.
+	// Bus is BusVirtio, BusNVMe or BusSATA.
 	Bus Bus `json:"bus,omitempty" level:"3"`
 	// Grown are the sizes that the disk had before it was made larger, in bytes. A copy of such a size is whole; one of any other was cut off.
 	Grown []uint64 `json:"grown,omitempty" level:"3"`
@@ -240,11 +242,18 @@ type NetSpec struct {
 	Pulled bool `json:"pulled,omitempty" level:"3"`
 	// VLAN makes the card an access port of that VLAN. 0: frames pass unchanged.
 	VLAN int `json:"vlan,omitempty" level:"4"`
+	// Model is the kind of NIC. Queues and USO have no effect on NICE1000.
+	Model NICModel `json:"model,omitempty" level:"5"`
+	// SlotNumber is what ACPI calls the NIC's slot, so that systemd names it ens192, say. 0: nothing.
+	SlotNumber int `json:"slot_number,omitempty" level:"5"`
 	Place
 }
 
 // QueuePairs is how many queue pairs the card has in a guest with so many vCPUs.
 func (n NetSpec) QueuePairs(cpus int) int {
+	if n.Model == NICE1000 {
+		return 1
+	}
 	if n.Queues > 0 {
 		return n.Queues
 	}

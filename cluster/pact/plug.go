@@ -226,6 +226,8 @@ func (a Assignment) needsStop(s Step) string {
 		return "is one with which the guest was created, and has no slot for hot plug"
 	case s.Disk != nil && s.Disk.ReadOnly && !s.Remove:
 		return "is read-only, and the hosts have to compare their images first"
+	case s.Disk != nil && a.Spec.hasBootDisk(&s.Number):
+		return "is the boot disk"
 	case s.Disk != nil && !others.KeepsState():
 		return "needs another disk beside it that the guest can write to"
 	}

@@ -96,7 +96,9 @@ func (s Spec) machine() Spec {
 	for i := range s.Disks {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
 	}
+	s.BootDisk = nil
 	for i := range s.Nets {
+		s.Nets[i].Model = s.Nets[i].Model.Short()
 		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug, s.Nets[i].VLAN = "", false, false, 0, 0
 	}
 	return s

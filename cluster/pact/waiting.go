@@ -42,8 +42,13 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 		return a, refused
 	}
 	h.DiskBytes, h.Cards = nil, nil
-	if n := len(h.DiskBuses) - 1; n >= len(a.Spec.Disks)-len(a.Waiting.RemoveDisks) { // a host may be making it ready for hot plug
+	if n := max(len(h.DiskBuses), len(h.PhysicalBlocks)) - 1; n >= len(a.Spec.Disks)-len(a.Waiting.RemoveDisks) { // a host may be making it ready for hot plug
 		return a, fmt.Sprintf("the guest has no disk %d yet, or is about to lose it", n)
+	}
+	for _, c := range h.NICs {
+		if c.Card >= len(a.Spec.Nets)-len(a.Waiting.RemoveCards) {
+			return a, fmt.Sprintf("the guest has no NIC %d yet, or is about to lose it", c.Card)
+		}
 	}
 	before := a.Next()
 	next, refused := before.with(h, a.Term)
@@ -69,9 +74,16 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	if next.Trust != a.Spec.Trust {
 		w.Trust = &next.Trust
 	}
+	if next.Firmware != a.Spec.Firmware {
+		w.Firmware = next.Firmware
+	}
+	if !a.Spec.hasBootDisk(next.BootDisk) {
+		w.BootDisk = next.BootDisk
+	}
 	disks := min(len(a.Spec.Disks)-len(a.Waiting.RemoveDisks), len(before.Disks)-len(h.RemoveDisks))
 	cards := min(len(a.Spec.Nets)-len(a.Waiting.RemoveCards), len(before.Nets)-len(h.RemoveCards))
 	w.DiskBuses = otherBuses(a.Spec.Disks, next.Disks[:disks])
+	w.PhysicalBlocks, w.NICs = otherPhysicalBlocks(a.Spec.Disks, next.Disks[:disks]), otherNICs(a.Spec.Nets, next.Nets[:cards])
 	w.RemoveDisks, w.AddDisks = exchange(a.Spec.Disks, next.Disks, disks)
 	w.RemoveCards, w.AddCards = exchange(a.Spec.Nets, next.Nets, cards)
 	a.Waiting = w
@@ -109,7 +121,7 @@ func (a *Assignment) endWaiting() {
 // clone shares identity and trust, which nobody changes.
 func (h Hardware) clone() Hardware {
 	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
-	h.DiskBuses = slices.Clone(h.DiskBuses)
+	h.DiskBuses, h.PhysicalBlocks, h.NICs = slices.Clone(h.DiskBuses), slices.Clone(h.PhysicalBlocks), slices.Clone(h.NICs)
 	h.RemoveDisks, h.RemoveCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards)
 	h.AddDisks, h.AddCards = slices.Clone(h.AddDisks), slices.Clone(h.AddCards)
 	return h
@@ -127,6 +139,17 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 	add(w.CPUs != 0, "vCPUs %d instead of %d", w.CPUs, a.Spec.CPUs)
 	for n, bus := range w.DiskBuses {
 		add(bus != "", "disk %d on the bus %s", n, bus)
+	}
+	for n, bytes := range w.PhysicalBlocks {
+		add(bytes != 0, "disk %d with physical sectors of %d bytes", n, bytes)
+	}
+	for _, c := range w.NICs {
+		add(c.Model != "", "NIC %d of model %s", c.Card, c.Model)
+		add(c.MAC != "", "NIC %d with MAC address %s", c.Card, c.MAC)
+	}
+	add(w.Firmware != "", "firmware %s", w.Firmware)
+	if w.BootDisk != nil {
+		add(true, "boot from disk %d", *w.BootDisk)
 	}
 	for _, n := range w.RemoveDisks {
 		add(true, "disk %d is removed", n)

@@ -87,7 +87,7 @@ func (b *diskBus) String() string { return string(*b) }
 
 func (b *diskBus) Set(v string) error {
 	if v == "" || pact.Bus(v).CheckDisk() != nil {
-		return errors.New("expected virtio or nvme")
+		return errors.New("expected virtio, sata or nvme")
 	}
 	*b = diskBus(v)
 	return nil

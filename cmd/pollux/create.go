@@ -36,7 +36,7 @@ file is missing. With --start, the starting host must be able to run the guest.
 Options of --disk, separated by commas:
 
   [size=]SIZE           disk size, e.g. 40G
-  bus=nvme              attach as NVMe instead of virtio
+  bus=BUS               virtio (default), or sata or nvme for systems without virtio drivers
   readonly              read-only disk, which is not replicated
   serial=TEXT           1 to 20 printable ASCII characters, shown in /dev/disk/by-id as virtio-TEXT or nvme-Pollux_TEXT
                         (default: pollux-0 and so on)
@@ -48,6 +48,8 @@ Options of --net, separated by commas:
 
   [bridge=]NAME   bridge or network to connect to
   vlan=ID         VLAN, 1 to 4094: the host tags the guest's traffic and drops that of other VLANs
+  model=e1000     an Intel 82574L instead of virtio, for systems without virtio drivers
+  slot-number=N   ACPI slot number, 32 to 16383: systemd names the interface ensN, as under VMware
   mac=MAC         MAC address (default: generated)
   queues=N        queue pairs, up to 16 (default: one per vCPU, up to 4)
   mtu=N           1280 to 65521, at most the bridge's MTU on every host (default: 1500)
@@ -273,7 +275,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 	if first, _, _ := strings.Cut(s, ","); !strings.Contains(first, "=") && !strings.Contains(s, "bridge=") && first != "uso" && first != "switch-control" {
 		s = "bridge=" + s
 	}
-	o, err := options(s, "bridge", "vlan", "mac", "queues", "mtu", "uso", "switch-control")
+	o, err := options(s, "bridge", "vlan", "mac", "model", "slot-number", "queues", "mtu", "uso", "switch-control")
 	if err != nil {
 		return pact.NetSpec{}, err
 	}
@@ -298,6 +300,14 @@ func parseNet(s string) (pact.NetSpec, error) {
 	if mtu, given := o["mtu"]; given {
 		if n.MTU, err = strconv.Atoi(mtu); err != nil || n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU {
 			return n, fmt.Errorf("mtu=%s: must be between %d and %d", mtu, pact.MinMTU, pact.MaxMTU)
+		}
+	}
+	if n.Model, err = parseModel(o); err != nil {
+		return n, err
+	}
+	if slot, given := o["slot-number"]; given {
+		if n.SlotNumber, err = strconv.Atoi(slot); err != nil {
+			return n, fmt.Errorf("slot-number=%s: must be between %d and %d", slot, pact.MinSlotNumber, pact.MaxSlotNumber)
 		}
 	}
 	_, n.USO = o["uso"]

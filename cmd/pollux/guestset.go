@@ -17,7 +17,10 @@ import (
 type hardwareFlags struct {
 	memory                 string
 	cpus                   int
-	sizes, buses           []string
+	firmware               string
+	bootDisk               int
+	models, macs           []string
+	sizes, buses, sectors  []string
 	addDisks, addNets      []string
 	bridges, cables, vlans []string
 	dropDisks, dropCards   []int
@@ -75,7 +78,12 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&h.memory, "memory", "", "memory (RAM) size, in bytes or with suffix K, M or G")
 	f.IntVar(&h.cpus, "cpus", 0, "number of vCPUs (processor cores), 1 to 64")
 	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G for disk0.raw; repeatable")
-	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio or NUMBER=nvme; repeatable. In RHEL 9, first remove /etc/lvm/devices/system.devices")
+	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio, sata or nvme; repeatable. In RHEL 9, first remove /etc/lvm/devices/system.devices")
+	f.StringArrayVar(&h.sectors, "physical-block", nil, "change a disk's physical sector size: NUMBER=BYTES; repeatable")
+	f.StringVar(&h.firmware, "firmware", "", "boot with uefi or bios; the disk needs a boot loader for it")
+	f.IntVar(&h.bootDisk, "boot-disk", 0, "number of the disk to boot from")
+	f.StringArrayVar(&h.models, "net-model", nil, "change a NIC's model: NUMBER=virtio or NUMBER=e1000; repeatable")
+	f.StringArrayVar(&h.macs, "mac", nil, "change a NIC's MAC address: NUMBER=ADDRESS; repeatable")
 	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address and VLAN: NUMBER=BRIDGE; repeatable")
 	f.StringArrayVar(&h.vlans, "vlan", nil, "move a NIC to another VLAN: NUMBER=ID or NUMBER=none; repeatable")
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
@@ -104,7 +112,10 @@ func (h *hardwareFlags) change(given func(string) bool, current func() *console.
 		}
 		return *cmp.Or(g.Assignment.Waiting.Identity, &g.Spec.Identity), *cmp.Or(g.Assignment.Waiting.Trust, &g.Spec.Trust)
 	}
-	r.Clock = string(h.clock)
+	r.Clock, r.Firmware = string(h.clock), h.firmware
+	if given("boot-disk") {
+		r.BootDisk = &h.bootDisk
+	}
 	if given("screen") {
 		r.Screen = &h.screen
 	}
@@ -152,6 +163,23 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		if err := (*diskBus)(&r.DiskBuses[n]).Set(bus); err != nil {
 			return r, usagef("--disk-bus %s: %w", s, err)
 		}
+	}
+	for _, s := range h.sectors {
+		n, text, err := numbered("--physical-block", s, pact.MaxDisks, "0=512")
+		if err != nil {
+			return r, err
+		}
+		bytes, err := parseBytes(text)
+		if err != nil || bytes < pact.SectorBytes || bytes > pact.MaxPhysicalBlock {
+			return r, usagef("--physical-block %s: expected a power of two from %d to %d", s, pact.SectorBytes, pact.MaxPhysicalBlock)
+		}
+		for len(r.PhysicalBlocks) <= n {
+			r.PhysicalBlocks = append(r.PhysicalBlocks, 0)
+		}
+		r.PhysicalBlocks[n] = uint32(bytes)
+	}
+	if r.NICs, err = nicChanges(h.models, h.macs); err != nil {
+		return r, err
 	}
 	for _, s := range h.bridges {
 		n, bridge, err := numbered("--bridge", s, pact.MaxNets, "0=dmz")

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -13,6 +15,9 @@ func describeNIC(number int, n pact.NetSpec, addresses []string) string {
 	if n.VLAN != 0 {
 		text += fmt.Sprintf(", VLAN %d", n.VLAN)
 	}
+	if n.Model.Short() != "" {
+		text += ", " + string(n.Model)
+	}
 	if n.Pulled {
 		text += ", disconnected"
 	}
@@ -20,4 +25,47 @@ func describeNIC(number int, n pact.NetSpec, addresses []string) string {
 		text += "; IP " + strings.Join(addresses, ", ")
 	}
 	return text
+}
+
+// parseModel reads model=NAME among the options of a NIC.
+func parseModel(o map[string]string) (pact.NICModel, error) {
+	text, given := o["model"]
+	if !given {
+		return "", nil
+	}
+	model, err := pact.ParseNICModel(text)
+	if err != nil {
+		return "", fmt.Errorf("model=%s: %w", text, err)
+	}
+	if _, uso := o["uso"]; model == pact.NICE1000 && (uso || cmp.Or(o["queues"], "1") != "1") {
+		return "", errors.New("queues and uso need model=virtio")
+	}
+	return model.Short(), nil
+}
+
+// nicChanges reads --net-model and --mac of `guest set`.
+func nicChanges(models, macs []string) (changes []pact.NICChange, err error) {
+	for _, s := range models {
+		n, text, err := numbered("--net-model", s, pact.MaxNets, "0=e1000")
+		if err != nil {
+			return nil, err
+		}
+		model, err := pact.ParseNICModel(text)
+		if err != nil {
+			return nil, usagef("--net-model %s: %w", s, err)
+		}
+		changes = append(changes, pact.NICChange{Card: n, Model: model})
+	}
+	for _, s := range macs {
+		n, text, err := numbered("--mac", s, pact.MaxNets, "0=02:00:00:12:34:56")
+		if err != nil {
+			return nil, err
+		}
+		nic, err := makeNet("", text)
+		if err != nil {
+			return nil, usagef("--mac %s: %w", s, err)
+		}
+		changes = append(changes, pact.NICChange{Card: n, MAC: nic.MAC})
+	}
+	return changes, nil
 }

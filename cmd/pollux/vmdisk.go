@@ -37,7 +37,7 @@ func (d *rawDisk) Zero(offset, n int64, unmap bool) error {
 	return blockfile.Zero(d.File, offset, n, unmap)
 }
 
-// openDisk opens FILE[,bus=nvme][,readonly][,raw][,serial=TEXT][,queues=N][,logical-block=BYTES][,physical-block=BYTES].
+// openDisk opens FILE[,bus=BUS][,readonly][,raw][,serial=TEXT][,queues=N][,logical-block=BYTES][,physical-block=BYTES].
 func openDisk(s string) (*rawDisk, error) {
 	path, rest, given := strings.Cut(s, ",")
 	if path == "" {

@@ -355,7 +355,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		}
 		opened = append(opened, d)
 		logical, physical := d.spec.Blocks()
-		config.Disks = append(config.Disks, vmm.DiskConfig{File: d, NVMe: d.spec.Bus == pact.BusNVMe, ReadOnly: d.spec.ReadOnly, Serial: d.spec.Serial, Queues: d.spec.Queues, LogicalBlock: logical, PhysicalBlock: physical})
+		config.Disks = append(config.Disks, vmm.DiskConfig{File: d, NVMe: d.spec.Bus == pact.BusNVMe, SATA: d.spec.Bus == pact.BusSATA, ReadOnly: d.spec.ReadOnly, Serial: d.spec.Serial, Queues: d.spec.Queues, LogicalBlock: logical, PhysicalBlock: physical})
 	}
 	second := &cdrom{}
 	opened = append(opened, cd, second)
@@ -403,7 +403,7 @@ func readImage(what, path string, limit uint64) ([]byte, error) {
 
 // openNet opens an existing tap: a typing error must not leave a new interface behind.
 func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
-	o, err := options(s, "tap", "mac", "queues", "uso", "switch-control")
+	o, err := options(s, "tap", "mac", "model", "queues", "uso", "switch-control")
 	if err != nil {
 		return vmm.NetConfig{}, nil, usagef("--net %s: %w", s, err)
 	}
@@ -427,6 +427,9 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	if n.Queues, err = parseQueues(o); err != nil {
 		return vmm.NetConfig{}, nil, usagef("--net %s: %w", s, err)
 	}
+	if n.Model, err = parseModel(o); err != nil {
+		return vmm.NetConfig{}, nil, usagef("--net %s: %w", s, err)
+	}
 	queues := n.QueuePairs(cpus)
 	if n.Queues > 1 && !multi {
 		return vmm.NetConfig{}, nil, fmt.Errorf("--net %s: the tap has one queue: create it with `ip tuntap add %s mode tap multi_queue`", s, plain.Shell(name))
@@ -444,7 +447,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	if err != nil {
 		return vmm.NetConfig{}, nil, err
 	}
-	return vmm.NetConfig{Tap: t, MAC: mac, MTU: int(mtu), USO: uso, SwitchControl: switchControl}, t, nil
+	return vmm.NetConfig{Tap: t, MAC: mac, MTU: int(mtu), USO: uso, SwitchControl: switchControl, E1000: n.Model == pact.NICE1000}, t, nil
 }
 
 // interfaceNumber is a number that the kernel tells of a network interface.

@@ -1,16 +1,17 @@
-// Package ahci models a SATA controller with two CD drives, for which firmware and the installers of all systems have drivers.
+// Package ahci models a SATA controller with two CD drives or a hard disk, for which firmware and all systems have drivers.
 //
-// Sources: Serial ATA AHCI 1.3.1, whose sections are named where they apply; Serial ATA 2.6 (frames); ATA8-ACS (the packet feature set);
+// Sources: Serial ATA AHCI 1.3.1, whose sections are named where they apply; Serial ATA 2.6 (frames); ATA8-ACS (the packet feature set); ACS-2 (disks);
 // SCSI Multi-Media Commands 5. What Windows expects is from the published sources of its driver, storahci.
 //
 // Everything is guarded by the device lock, constructors included. What a guest writes into registers and command lists is taken as
-// hostile. The controller has no messages, only its interrupt line: a level is not lost at a checkpoint, and a disc needs no speed.
+// hostile. The controller has no messages, only its interrupt line: a level is not lost at a checkpoint.
 package ahci
 
 import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/pollux-ha/pollux/vmm/bus"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -35,7 +36,8 @@ const (
 
 	slots = 32
 	// Addresses of 64 bits, command list override, 1.5 Gbit/s, nothing but AHCI, PIO in several blocks.
-	capabilities = 1<<31 | 1<<24 | 1<<20 | 1<<18 | 1<<15 | (slots-1)<<8 | (Drives - 1)
+	capabilities = 1<<31 | 1<<24 | 1<<20 | 1<<18 | 1<<15 | (slots-1)<<8
+	capableOfNCQ = 1 << 30
 	version      = 0x0001_0300
 
 	ghcReset      = 1 << 0
@@ -51,26 +53,34 @@ type Controller struct {
 	fn         *pci.Function
 	active     bool // Activate came after the last Suspend
 	interrupts bool // GHC.IE
-	ports      [Drives]port
+	id         string
+	ports      []port
 }
 
 // New makes the controller, with these media in its drives (nil: none), and puts it on the bus. It begins suspended. failed is told of reads that
 // failed, without the device lock; the guest is told, too.
 func New(p platform.Platform, h *pci.Host, media [Drives]*diskio.Medium, failed func(diskio.Error)) (*Controller, error) {
-	c := &Controller{p: p}
+	c := &Controller{p: p, id: "ahci", ports: make([]port, Drives)}
 	for i, m := range media {
 		c.ports[i].init(c, i, m, failed)
 	}
-	c.fn = pci.NewFunction(pci.Config{Vendor: 0x8086, Device: 0x2922, SubsystemVendor: 0x8086, Subsystem: 0x2922, Revision: 2, Class: 0x010601, Interrupt: true})
-	c.fn.OnMaster(c.mastered)
-	err := c.fn.AddBAR(barIndex, barSize, (*window)(c), nil)
-	if err == nil {
-		err = h.Add(c.fn)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("SATA controller: %w", err)
+	if err := c.attach(h, 0); err != nil {
+		return nil, err
 	}
 	return c, nil
+}
+
+func (c *Controller) attach(h *pci.Host, slot int) error {
+	c.fn = pci.NewFunction(pci.Config{Vendor: 0x8086, Device: 0x2922, SubsystemVendor: 0x8086, Subsystem: 0x2922, Revision: 2, Class: 0x010601, Interrupt: true})
+	c.fn.OnMaster(c.mastered)
+	err := c.fn.AddBAR(barIndex, barSize, bus.Dwords(c.read, c.write), nil)
+	if err == nil {
+		err = h.Place(slot, c.fn)
+	}
+	if err != nil {
+		return fmt.Errorf("SATA controller: %w", err)
+	}
+	return nil
 }
 
 // Slot is the controller's slot on PCI bus 0.
@@ -79,7 +89,7 @@ func (c *Controller) Slot() int { return c.fn.Slot() }
 // SetMedium puts a medium into a drive, instead of the one that is there; nil: none. Nothing new is read from the one before when it
 // returns, but a read may be under way.
 func (c *Controller) SetMedium(drive int, m *diskio.Medium) error {
-	if drive < 0 || drive >= Drives {
+	if drive < 0 || drive >= len(c.ports) {
 		return fmt.Errorf("the guest has no drive %d", drive)
 	}
 	p := &c.ports[drive]
@@ -95,8 +105,8 @@ func (c *Controller) mastered(on bool) {
 	for i := range c.ports {
 		if p := &c.ports[i]; on {
 			p.run()
-		} else if p.issued != 0 {
-			p.abandon()
+		} else if p.issued != 0 || p.disk != nil && p.disk.accepted != 0 {
+			p.cancel()
 			p.halted = true
 		}
 	}
@@ -116,7 +126,7 @@ func (c *Controller) driveLine() { c.fn.SetINTx(c.interrupts && c.asking() != 0)
 
 // portAt is the port whose registers are at an offset; nil: none.
 func (c *Controller) portAt(off uint64) *port {
-	if off < firstPort || off >= firstPort+Drives*portSize {
+	if off < firstPort || off >= firstPort+uint64(len(c.ports))*portSize {
 		return nil
 	}
 	return &c.ports[(off-firstPort)/portSize]
@@ -125,7 +135,10 @@ func (c *Controller) portAt(off uint64) *port {
 func (c *Controller) read(off uint64) uint32 {
 	switch off {
 	case regCAP:
-		return capabilities
+		if c.ports[0].disk != nil {
+			return capabilities | capableOfNCQ
+		}
+		return capabilities | (Drives - 1)
 	case regGHC:
 		if c.interrupts {
 			return ghcEnabled | ghcInterrupts
@@ -134,7 +147,7 @@ func (c *Controller) read(off uint64) uint32 {
 	case regIS:
 		return c.asking()
 	case regPI:
-		return 1<<Drives - 1
+		return 1<<len(c.ports) - 1
 	case regVS:
 		return version
 	}
@@ -157,23 +170,6 @@ func (c *Controller) write(off uint64, v uint32) {
 		c.interrupts = v&ghcInterrupts != 0
 	}
 	c.driveLine()
-}
-
-// window is the base address register. Reads may have any width; writes are of whole registers.
-type window Controller
-
-func (w *window) Read(off uint64, data []byte) {
-	var b [12]byte
-	for i := uint64(0); i < off%4+uint64(len(data)); i += 4 {
-		le.PutUint32(b[i:], (*Controller)(w).read(off&^3+i))
-	}
-	copy(data, b[off%4:])
-}
-
-func (w *window) Write(off uint64, data []byte) {
-	for ; off%4 == 0 && len(data) >= 4; off, data = off+4, data[4:] {
-		(*Controller)(w).write(off, le.Uint32(data))
-	}
 }
 
 // Activate implements platform.Activator.
@@ -210,7 +206,7 @@ func (c *Controller) Reset() {
 }
 
 // StateID implements platform.Stateful.
-func (c *Controller) StateID() string { return "ahci" }
+func (c *Controller) StateID() string { return c.id }
 
 // StateVersion implements platform.Stateful.
 func (c *Controller) StateVersion() uint16 { return 1 }
@@ -219,7 +215,11 @@ func (c *Controller) StateVersion() uint16 { return 1 }
 func (c *Controller) SaveState(b []byte) []byte {
 	b = codec.AppendBool(c.fn.Save(b), c.interrupts)
 	for i := range c.ports {
-		b = c.ports[i].drive.save(c.ports[i].save(b))
+		if p := &c.ports[i]; p.disk != nil {
+			b = p.disk.save(p.save(b))
+		} else {
+			b = p.drive.save(p.save(b))
+		}
 	}
 	return b
 }
@@ -230,17 +230,25 @@ func (c *Controller) RestoreState(_ uint16, b []byte) error {
 	function, interrupts := c.fn.Load(r), r.Bool()
 	var ports [Drives]registers
 	var drives [Drives]drive
-	for i := range ports {
+	var disk diskState
+	for i := range c.ports {
 		ports[i].load(r)
-		drives[i].load(r)
+		if d := c.ports[i].disk; d != nil {
+			disk = d.load(r)
+		} else {
+			drives[i].load(r)
+		}
 	}
 	if err := r.Done(); err != nil {
 		return err
 	}
 	c.Suspend()
 	c.interrupts = interrupts
-	for i := range ports {
+	for i := range c.ports {
 		c.ports[i].registers, c.ports[i].drive = ports[i], drives[i]
+		if d := c.ports[i].disk; d != nil {
+			d.diskState = disk
+		}
 	}
 	function()
 	return nil

@@ -458,3 +458,10 @@ func FuzzState(f *testing.F) {
 		}
 	})
 }
+
+// SeaBIOS up to 1.16.2 polls for DHRS alone, and would wait 32 s for each command to an empty drive.
+func TestFailedCommandSetsDHRS(t *testing.T) {
+	d := with(t)
+	d.issue([]byte{0x00})
+	d.want("the events", d.in(0x10), 1<<30|1)
+}

@@ -43,6 +43,10 @@ func (p *port) execute() {
 		}
 		return
 	}
+	if p.disk != nil {
+		p.executeDisk()
+		return
+	}
 	switch f[2] {
 	case ataPacket:
 		data, e, s := p.drive.execute(p.current.packet, p.medium.Size())
@@ -53,9 +57,7 @@ func (p *port) execute() {
 		p.transfer(data)
 		p.endPacket(s)
 	case ataIdentifyPacket:
-		p.transfer(identity(p.number))
-		p.announcePIO(statusReady)
-		p.end(statusReady, 0)
+		p.answerPIO(identity(p.number))
 	case ataReset, ataDiagnose:
 		p.drive.reset()
 		p.answer(0, faultPassed, signature&0xff, signature>>8)
@@ -84,13 +86,16 @@ func (p *port) endPacket(s sense) {
 func (p *port) resetDrive() {
 	p.drive.reset()
 	p.status, p.fault = 0, faultPassed
-	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 3: faultPassed, 4: signature >> 8 & 0xff, 5: signature >> 16 & 0xff, 6: signature >> 24, 12: signature & 0xff})
+	if p.disk != nil {
+		p.status = statusReady
+	}
+	s := p.signature()
+	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 2: p.status, 3: faultPassed, 4: byte(s >> 8), 5: byte(s >> 16), 6: byte(s >> 24), 12: byte(s)})
 }
 
 // identity is the answer to IDENTIFY PACKET DEVICE.
 func identity(number int) []byte {
-	b := make([]byte, 512)
-	for word, v := range map[int]uint16{
+	return identityPage(map[int]uint16{
 		0:  0x85c0, // a CD drive with a removable medium and packets of 12 bytes
 		49: 0x0b00, // DMA, logical addresses, IORDY
 		50: 0x4000,
@@ -100,7 +105,12 @@ func identity(number int) []byte {
 		80: 0x00f0,                                                 // ATA/ATAPI-4 to 7
 		82: 0x0218, 83: 0x4000, 84: 0x4000, 85: 0x0218, 87: 0x4000, // DEVICE RESET, packets and power management, all switched on
 		88: 0x203f, // Ultra DMA 0 to 5, and the last one is chosen
-	} {
+	}, fmt.Sprintf("cdrom%d", number), vendor+" "+product)
+}
+
+func identityPage(words map[int]uint16, serial, model string) []byte {
+	b := make([]byte, 512)
+	for word, v := range words {
 		le.PutUint16(b[2*word:], v)
 	}
 	text := func(word, bytes int, s string) {
@@ -108,8 +118,8 @@ func identity(number int) []byte {
 			b[2*word+(i^1)] = c // the first of two characters is a word's high byte
 		}
 	}
-	text(10, 20, fmt.Sprintf("cdrom%d", number))
+	text(10, 20, serial)
 	text(23, 8, revision)
-	text(27, 40, vendor+" "+product)
+	text(27, 40, model)
 	return b
 }

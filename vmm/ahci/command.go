@@ -39,13 +39,16 @@ type command struct {
 	regions []memory.Segment // where data go
 	room    uint64           // bytes in them
 	moved   uint64           // bytes that have arrived there
-	offset  int64            // of a read: where it goes on in the medium
+	offset  int64            // of a transfer: where it goes on in the medium
 	left    int64            // and how many bytes it lacks
+
+	access                // of a disk
+	trim   []diskio.Range // that are left
 }
 
 // run executes the commands that are issued, one after the other, until one has to wait for the medium.
 func (p *port) run() {
-	for p.c.active && p.c.fn.Master() && p.issued != 0 && !p.halted && !p.reading {
+	for p.c.active && p.c.fn.Master() && p.issued != 0 && !p.halted && !p.busy {
 		p.slot = (p.slot + uint8(bits.TrailingZeros32(bits.RotateLeft32(p.issued, -int(p.slot))))) % slots
 		if p.current.fetch(p.c.p.RAM(), p.list+uint64(p.slot)*headerSize) {
 			p.execute()
@@ -84,14 +87,21 @@ func (p *port) busError() { p.events, p.halted = p.events|eventBusError, true }
 
 // transfer gives the guest data. What finds no room is dropped without an overflow error, for which Windows would reset the port.
 func (p *port) transfer(data []byte) {
-	c := &p.current
-	c.moved += uint64(p.c.p.RAM().Scatter(c.regions, c.moved, data))
+	p.current.deliver(p.c.p.RAM(), data)
+}
+
+func (c *command) deliver(ram *memory.RAM, data []byte) (whole bool) {
+	n := ram.Scatter(c.regions, c.moved, data)
+	c.moved += uint64(n)
+	return n == len(data)
 }
 
 // post puts a frame where the driver wants those of its type. Like a write on a bus, one to where there is no memory is lost.
-func (p *port) post(at uint64, frame [frameSize]byte) {
+func (p *port) post(at uint64, frame [frameSize]byte) { p.postBytes(at, frame[:]) }
+
+func (p *port) postBytes(at uint64, frame []byte) {
 	if p.command&cmdReceive != 0 {
-		_ = p.c.p.RAM().Write(p.frames+at, frame[:])
+		_ = p.c.p.RAM().Write(p.frames+at, frame)
 	}
 }
 
@@ -106,14 +116,20 @@ func (p *port) announcePIO(after uint8) {
 // answer ends the command with the device's registers. count and lba are those of a task file.
 func (p *port) answer(status, fault, count uint8, lba uint32) {
 	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 1: frameInterrupts, 2: status, 3: fault, 4: byte(lba), 5: byte(lba >> 8), 6: byte(lba >> 16), 12: count})
-	if p.end(status, fault); status&statusError == 0 {
-		p.events |= eventRegisters
-	}
+	p.end(status, fault)
+	p.events |= eventRegisters // also after an error: SeaBIOS before 1.16.3 does not look at TFES
+}
+
+// answerPIO ends the command with the last of its data.
+func (p *port) answerPIO(data []byte) {
+	p.transfer(data)
+	p.announcePIO(statusReady)
+	p.end(statusReady, 0)
 }
 
 // end frees the command's slot. After an error the slot stays issued, and the port names it: that is how Windows finds the command.
 func (p *port) end(status, fault uint8) {
-	p.status, p.fault, p.reading = status, fault, false
+	p.status, p.fault, p.busy = status, fault, false
 	if p.c.p.RAM().Write(p.current.header+headerCount, le.AppendUint32(nil, uint32(p.current.moved))) != nil {
 		p.busError()
 	} else if status&statusError != 0 {
@@ -131,7 +147,7 @@ func (p *port) readBlocks(e extent) {
 		p.endPacket(invalidField)
 		return
 	}
-	p.reading, p.status = true, statusBusy
+	p.busy, p.status = true, statusBusy
 	p.readPiece()
 }
 

@@ -18,16 +18,18 @@ const (
 	pxSIG  = 0x24
 	pxSSTS = 0x28
 	pxSCTL = 0x2c
+	pxSACT = 0x34
 	pxCI   = 0x38
 
 	listAlign   = 0x400
 	framesAlign = 0x100
 
-	eventRegisters = 1 << 0  // DHRS
-	eventPIO       = 1 << 1  // PSS
-	eventBusError  = 1 << 29 // HBFS
-	eventTaskError = 1 << 30 // TFES
-	allEvents      = 0x7dc0_007f
+	eventRegisters  = 1 << 0  // DHRS
+	eventPIO        = 1 << 1  // PSS
+	eventDeviceBits = 1 << 3  // SDBS
+	eventBusError   = 1 << 29 // HBFS
+	eventTaskError  = 1 << 30 // TFES
+	allEvents       = 0x7dc0_007f
 
 	cmdStart     = 1 << 0
 	cmdPowered   = 3 << 1 // spun up and switched on, as they always are
@@ -44,7 +46,8 @@ const (
 	detectOffline   = 4
 	linkUp          = 0x113 // active, at 1.5 Gbit/s, with a device that talks
 
-	signature = 0xeb14_0101 // of a device with the packet feature set
+	signature     = 0xeb14_0101 // of a device with the packet feature set
+	diskSignature = 0x0000_0101
 )
 
 // registers are what a checkpoint holds of a port.
@@ -64,12 +67,13 @@ type port struct {
 	registers
 	c      *Controller
 	number int
+	disk   *disk // nil: it has a CD drive
 	drive  drive
 	medium *diskio.Medium // that is in the drive on this host; nil: none
 	queue  *diskio.Queue
 
 	current command
-	reading bool // current is
+	busy    bool // current waits for the file
 }
 
 func (p *port) init(c *Controller, number int, m *diskio.Medium, failed func(diskio.Error)) {
@@ -83,12 +87,15 @@ func (p *port) init(c *Controller, number int, m *diskio.Medium, failed func(dis
 // powerOn leaves the medium in the drive.
 func (p *port) powerOn() {
 	p.list, p.frames, p.drive = 0, 0, drive{known: p.medium.ID()}
+	if p.disk != nil {
+		p.disk.diskState = diskState{multiple: maxMultiple, transferMode: ultraDMA | 5}
+	}
 	p.reset()
 }
 
 // reset is a port's part in a reset of the controller, which leaves the addresses.
 func (p *port) reset() {
-	p.abandon()
+	p.stop()
 	p.registers = registers{list: p.list, frames: p.frames}
 	p.resetDrive()
 }
@@ -96,16 +103,37 @@ func (p *port) reset() {
 // activate has the drive read the medium that is in it now. If the guest knows another one it is told, by the next command or the one in flight.
 func (p *port) activate() {
 	p.abandon()
-	p.queue.Use(p.medium)
 	p.queue.Resume()
-	p.drive.insert(p.medium.ID())
+	if p.disk != nil {
+		p.reissueQueued()
+	} else {
+		p.queue.Use(p.medium)
+		p.drive.insert(p.medium.ID())
+	}
 	p.run()
 }
 
-// abandon ends a read without completing it.
+// abandon ends all I/O without completing it. Activate begins it again.
 func (p *port) abandon() {
 	p.queue.Abandon()
-	p.reading = false
+	p.busy = false
+}
+
+// cancel is abandon for good.
+func (p *port) cancel() {
+	if p.busy {
+		p.status = statusReady
+	}
+	if p.abandon(); p.disk != nil {
+		p.disk.accepted = 0
+	}
+}
+
+func (p *port) signature() uint32 {
+	if p.disk != nil {
+		return diskSignature
+	}
+	return signature
 }
 
 func (p *port) read(off uint64) uint32 {
@@ -130,7 +158,11 @@ func (p *port) read(off uint64) uint32 {
 	case pxTFD:
 		return uint32(p.fault)<<8 | uint32(p.status)
 	case pxSIG:
-		return signature
+		return p.signature()
+	case pxSACT:
+		if p.disk != nil {
+			return p.disk.active
+		}
 	case pxSSTS:
 		if detect := p.control & detectMask; detect == detectReset || detect == detectOffline {
 			return detect // there is a device that does not talk; or the port is offline
@@ -172,6 +204,10 @@ func (p *port) write(off uint64, v uint32) {
 		} else if before == detectReset {
 			p.resetDrive()
 		}
+	case pxSACT:
+		if p.disk != nil && p.command&cmdStart != 0 {
+			p.disk.active |= v
+		}
 	case pxCI:
 		if p.command&cmdStart != 0 {
 			p.issued |= v
@@ -182,9 +218,8 @@ func (p *port) write(off uint64, v uint32) {
 
 // stop forgets all commands. Nothing of a read that is under way arrives in guest memory.
 func (p *port) stop() {
-	if p.reading {
-		p.abandon()
-		p.status = statusReady
+	if p.cancel(); p.disk != nil {
+		p.disk.active = 0
 	}
 	p.issued, p.slot, p.halted = 0, 0, false
 }

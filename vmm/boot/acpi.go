@@ -35,6 +35,8 @@ type ACPIConfig struct {
 	HighBase, HighEnd uint64
 	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
 	FirstSlot int
+	// SlotNumbers are the _SUN of the PCI slots from 1 on, below FirstSlot; 0: none.
+	SlotNumbers []uint32
 	// TPM says that the machine has one.
 	TPM bool
 	// PS2 says that there are a keyboard and a mouse.

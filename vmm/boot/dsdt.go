@@ -57,6 +57,7 @@ func hostBridge(c ACPIConfig) []byte {
 		named("_CRS", resources(resource...)),
 		named("_PRT", interruptPins()),
 		osc(),
+		numberedSlots(c.SlotNumbers),
 		hotPlug(c.FirstSlot),
 		ps2(c.PS2),
 		device("COM1",

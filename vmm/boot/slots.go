@@ -35,6 +35,16 @@ func hotPlug(first int) []byte {
 	return concat(append(terms, method("TELL", 0, tell...))...)
 }
 
+// numberedSlots lets an imported NIC keep the name that systemd gave it under another hypervisor, such as ens192.
+func numberedSlots(numbers []uint32) (aml []byte) {
+	for i, number := range numbers {
+		if slot := uint32(i + 1); number != 0 {
+			aml = append(aml, device(fmt.Sprintf("SL%02d", slot), named("_ADR", integer(slot<<16)), named("_SUN", integer(number)))...)
+		}
+	}
+	return aml
+}
+
 // hotPlugEvent is the handler of the event by which the guest hears of these slots.
 func hotPlugEvent(first int) []byte {
 	if first == 0 {

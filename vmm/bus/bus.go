@@ -2,6 +2,7 @@
 package bus
 
 import (
+	"encoding/binary"
 	"fmt"
 	"sort"
 )
@@ -96,3 +97,27 @@ type within struct{ s *Space }
 
 func (w within) Read(offset uint64, data []byte)  { w.s.Read(offset, data) }
 func (w within) Write(offset uint64, data []byte) { w.s.Write(offset, data) }
+
+// Dwords makes a handler of registers of 32 bits. Reads may have any width; writes are of whole registers.
+func Dwords(read func(offset uint64) uint32, write func(offset uint64, v uint32)) Handler {
+	return &dwords{read, write}
+}
+
+type dwords struct {
+	read  func(uint64) uint32
+	write func(uint64, uint32)
+}
+
+func (d *dwords) Read(offset uint64, data []byte) {
+	var b [12]byte
+	for i := uint64(0); i < offset%4+uint64(len(data)); i += 4 {
+		binary.LittleEndian.PutUint32(b[i:], d.read(offset&^3+i))
+	}
+	copy(data, b[offset%4:])
+}
+
+func (d *dwords) Write(offset uint64, data []byte) {
+	for ; offset%4 == 0 && len(data) >= 4; offset, data = offset+4, data[4:] {
+		d.write(offset, binary.LittleEndian.Uint32(data))
+	}
+}

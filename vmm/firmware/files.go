@@ -15,6 +15,8 @@ type Machine struct {
 	CPUs int
 	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
 	FirstSlot int
+	// SlotNumbers are those of boot.ACPIConfig.
+	SlotNumbers []uint32
 	// BIOS says that the firmware is SeaBIOS.
 	BIOS bool
 	// TPM says that there is one.
@@ -38,7 +40,7 @@ func (m Machine) Files() []File {
 		if !ok {
 			base = platform.ECAMBase
 		}
-		c := boot.ACPIConfig{CPUs: m.CPUs, ECAM: base, FirstSlot: m.FirstSlot}
+		c := boot.ACPIConfig{CPUs: m.CPUs, ECAM: base, FirstSlot: m.FirstSlot, SlotNumbers: m.SlotNumbers}
 		c.PS2 = m.PS2
 		c.HighBase, c.HighEnd = m.HighWindow()
 		c.TPM = m.TPM
@@ -53,12 +55,24 @@ func (m Machine) Files() []File {
 		// S0 and S5; the type of S5 is that of \_S5. Firmware that finds S3 missing reserves nothing for it.
 		fixed("etc/system-states", []byte{systemState, 0, 0, 0, 0, systemState | platform.SleepTypeS5}),
 		{fileRSDP, func() []byte { return tables().RSDP }},
-		{fileTables, func() []byte { return tables().Tables }},
+		{fileTables, func() []byte { return m.padded(tables().Tables) }},
 		{fileLoader, func() []byte { return loaderScript(tables()) }},
 		// Firmware places these itself, and takes none but both.
 		fixed("etc/smbios/smbios-anchor", entry),
 		fixed("etc/smbios/smbios-tables", identity),
 	}
+}
+
+// biosTablesBytes is more than the tables of the largest machine need.
+const biosTablesBytes = 16 << 10
+
+// padded gives the tables a constant size for SeaBIOS, which reads the size before it places the BARs that they describe. OVMF reads it
+// afterwards, and measures the file into the TPM, so its file must stay as it is.
+func (m Machine) padded(tables []byte) []byte {
+	if !m.BIOS {
+		return tables
+	}
+	return append(tables, make([]byte, max(0, biosTablesBytes-len(tables)))...)
 }
 
 const systemState = 1 << 7 // the state is there

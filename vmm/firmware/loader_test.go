@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/vmm/boot"
 	"github.com/pollux-ha/pollux/vmm/platform"
+	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 )
 
 // loaded is a file that the script had put into RAM.
@@ -156,5 +157,18 @@ func TestFilesFollowTheChipset(t *testing.T) {
 	on = false
 	if got := mcfg(); got != platform.ECAMBase {
 		t.Errorf("switched off: configuration space at %#x", got)
+	}
+}
+
+// SeaBIOS reads the sizes of all files before it places BARs, which may add a window above 4 GiB to the tables.
+func TestFilesKeepTheirSizesForABIOS(t *testing.T) {
+	var base, end uint64
+	files := Machine{
+		RAM: platformtest.New(t, 16<<20).RAM(), CPUs: 64, FirstSlot: 6, SlotNumbers: []uint32{192}, BIOS: true, PS2: true,
+		ECAM: func() (uint64, bool) { return 0xb000_0000, end != 0 }, HighWindow: func() (uint64, uint64) { return base, end },
+	}.Files()
+	before := directory(files)
+	if base, end = 16<<30, 17<<30; !bytes.Equal(directory(files), before) {
+		t.Error("a file's size depends on the BARs")
 	}
 }

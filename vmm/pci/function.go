@@ -68,7 +68,8 @@ type Function struct {
 }
 
 type bar struct {
-	index   int // of the register, 0 to 5. All but the last one have 64 bits, and take two
+	index   int  // of the register, 0 to 5
+	narrow  bool // it has 32 bits. Others have 64, and take two registers
 	size    uint64
 	handler bus.Handler
 	moved   func(base uint64, mapped bool)
@@ -106,6 +107,15 @@ func NewFunction(c Config) *Function {
 // accesses; moved, which may be nil, hears where the window is each time that the guest maps it
 // elsewhere or takes it away.
 func (f *Function) AddBAR(index int, size uint64, h bus.Handler, moved func(base uint64, mapped bool)) error {
+	return f.addBAR(index, index == lastBAR, size, h, moved)
+}
+
+// AddBAR32 is AddBAR for a register of 32 bits.
+func (f *Function) AddBAR32(index int, size uint64, h bus.Handler) error {
+	return f.addBAR(index, true, size, h, nil)
+}
+
+func (f *Function) addBAR(index int, narrow bool, size uint64, h bus.Handler, moved func(base uint64, mapped bool)) error {
 	if index < 0 || index > lastBAR || size < 4096 || size > platform.PCIWindowEnd-platform.PCIWindowBase || size&(size-1) != 0 {
 		return fmt.Errorf("base address register %d of %#x bytes is not possible", index, size)
 	}
@@ -117,7 +127,7 @@ func (f *Function) AddBAR(index int, size uint64, h bus.Handler, moved func(base
 	if moved == nil {
 		moved = func(uint64, bool) {}
 	}
-	b := &bar{index: index, size: size, handler: h, moved: moved}
+	b := &bar{index: index, narrow: narrow, size: size, handler: h, moved: moved}
 	b.set(f, 0)
 	b.put(&f.writable, ^(size - 1))
 	f.bars = append(f.bars, b)
@@ -125,14 +135,14 @@ func (f *Function) AddBAR(index int, size uint64, h bus.Handler, moved func(base
 }
 
 func (b *bar) set(f *Function, base uint64) {
-	if b.index != lastBAR {
+	if !b.narrow {
 		base |= barMemory64
 	}
 	b.put(&f.cfg, base)
 }
 
 func (b *bar) put(registers *[configSize]byte, v uint64) {
-	if at := registers[regBAR+4*b.index:]; b.index == lastBAR {
+	if at := registers[regBAR+4*b.index:]; b.narrow {
 		binary.LittleEndian.PutUint32(at, uint32(v))
 	} else {
 		binary.LittleEndian.PutUint64(at, v)
@@ -147,8 +157,8 @@ func (b *bar) decoded(f *Function) (base uint64, ok bool) {
 
 // base is the address that the register holds.
 func (b *bar) base(f *Function) uint64 {
-	if b.index == lastBAR {
-		return f.Config(regBAR+4*lastBAR, 4) &^ 0xf
+	if b.narrow {
+		return f.Config(regBAR+4*b.index, 4) &^ 0xf
 	}
 	return f.Config(regBAR+4*b.index, 8) &^ 0xf
 }

@@ -9,7 +9,8 @@ import (
 
 // slotWindow is what each slot has of the end of the PCI window, for a function that is inserted there. Its addresses then depend on its slot
 // alone, and not on what came before it.
-const slotWindow = 1 << 16
+// Functions that need more have a largeSlotWindow below all of those.
+const slotWindow, largeSlotWindow = 1 << 16, 1 << 17
 
 // Insert puts a function into a slot of its own choice. The guest does not see it before Show.
 func (h *Host) Insert(slot int, f *Function) error {
@@ -18,6 +19,9 @@ func (h *Host) Insert(slot int, f *Function) error {
 	}
 	defer func(next uint64) { h.next = next }(h.next)
 	h.next, f.hidden = platform.PCIWindowEnd-uint64(slots-slot)*slotWindow, true
+	if len(f.bars) > 0 && f.bars[0].size > slotWindow {
+		h.next = platform.PCIWindowEnd - slots*slotWindow - uint64(slots-slot)*largeSlotWindow
+	}
 	return h.addAt(slot, f)
 }
 

@@ -20,6 +20,7 @@ func (b *Blk) Diagnose() []string {
 
 // Diagnose implements platform.Diagnoser.
 func (n *Net) Diagnose() []string {
+	received, sent := n.Traffic()
 	return append(n.device.Diagnose(), fmt.Sprintf("link=%t failed=%t pairs=%d offloads=%#x received=%d sent=%d parked=%d",
-		n.linkUp, n.failed, n.used, n.offloads, n.received.Load(), n.sent.Load(), n.parkedFrames))
+		n.linkUp, n.failed, n.used, n.offloads, received, sent, n.parkedFrames))
 }

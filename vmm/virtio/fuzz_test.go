@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 	"github.com/pollux-ha/pollux/vmm/virtio/virtiotest"
@@ -81,7 +82,7 @@ func fuzzRings(f *testing.F, pick func(*rig) *device) {
 	f.Add(good, avail, []byte{ctrlMQ, 0, 2, 0}, byte(0xff))
 	f.Add(good, []byte{0, 0, 4, 0, 0, 0, 1, 0, 2, 0, 2, 0}, []byte{1}, byte(1))
 	f.Fuzz(func(t *testing.T, desc, avail, data []byte, features byte) {
-		r := newRigWith(t, 2, taptest.New(t, 2), NetConfig{MTU: 9000, USO: true})
+		r := newRigWith(t, 2, taptest.New(t, 2), netio.Config{MTU: 9000, USO: true})
 		r.file.exact = features&4 != 0
 		r.Do(func() {
 			r.RAM().Write(fuzzDesc, desc[:min(len(desc), fuzzAvail-fuzzDesc)])

@@ -4,16 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
-	"os"
-	"sync/atomic"
-	"syscall"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
-	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
 // Feature bits of a NIC (section 5.1.3).
@@ -54,52 +48,9 @@ const (
 	netLinkUp       = 1 // VIRTIO_NET_S_LINK_UP
 	netAnnounceFlag = 2 // VIRTIO_NET_S_ANNOUNCE
 
-	netHeaderSize = platform.FrameHeaderBytes // struct virtio_net_hdr with num_buffers
-	netNumBuffers = 10                        // offset of num_buffers in it; outside of the guest, the queue pair
-
 	netQueueSize   = 256
 	netControlSize = 64
-
-	frameMin     = 14 // an Ethernet header
-	frameMax     = platform.MaxFrameBytes - netHeaderSize
-	receiveBatch = 64   // frames for one round of the I/O thread
-	staleMax     = 4096 // frames dropped on activation; taps queue 500 to 1,000
-
-	// MTUs that a NIC may have: IPv6's least, and the kernel's most for a tap (with its header, 64 KiB).
-	MinMTU = 1280
-	MaxMTU = 65521
-
-	// What a NIC keeps of what arrives while the guest stands still; the rest waits in the tap.
-	parkedFrames = 512
-	parkedBytes  = 1 << 20
 )
-
-// Tap is where a NIC's frames come from and go to; tap.Tap is one.
-type Tap interface {
-	// Files are its queues, one for each queue pair of the NIC, non-blocking: one frame a read and a
-	// write, with a header of platform.FrameHeaderBytes.
-	Files() []*os.File
-	// SetOffloads says which work may be left undone in frames that are read from now on.
-	SetOffloads(tap.Offload) error
-	// SetQueues makes the first n queues take part: no frame arrives in the others.
-	SetQueues(n int) error
-}
-
-// NetConfig describes a NIC.
-type NetConfig struct {
-	Index int // the NIC's number, as in Output.Transmit
-	Slot  int // for hot plug (pci.Host.Insert); 0: none
-	// Tap has as many queues as the NIC is to have queue pairs. The caller closes it after the NIC.
-	Tap Tap
-	MAC net.HardwareAddr
-	MTU int // what the guest is told; 0: nothing, which means 1,500
-	// USO offers segmentation offload for UDP. The taps of both hosts have to be opened with it.
-	USO bool
-	// SwitchControl lets the guest speak to switches as one of them: its spanning-tree frames and the like are not dropped.
-	SwitchControl bool
-	// VLAN makes the NIC an access port; 0: frames pass unchanged.
-	VLAN uint16
-}
 
 // Net is a virtio NIC on a tap. It reads the tap only while it is active, its driver is ready and
 // there are buffers to receive into: otherwise frames wait in the tap, whose queue drops the excess
@@ -108,35 +59,24 @@ type NetConfig struct {
 // All frames that leave or enter it have a header, see platform.FrameHeaderBytes.
 type Net struct {
 	device
+	netio.Port
 	index     int
-	tap       Tap
-	permanent [6]byte       // the address that it was made with
-	mac       atomic.Uint64 // the address that its driver has given it, first byte lowest
+	tap       netio.Tap
+	permanent [6]byte // the address that it was made with
 	mtu       int
 	cable     bool // what SetLink has said
 	linkUp    bool // what the guest is told
 	onReceive func(frame []byte)
 	pairs     []netPair
-	used      int          // pairs that the driver uses
-	plugged   atomic.Int32 // pairs that the tap uses
-	offloads  uint64       // what the driver lets the tap leave undone: feature bits
-	announce  bool         // the driver is asked to tell the network where it is
-	moved     bool         // the state comes from another host
-	failed    bool         // the tap can't be used any more
+	used      int    // pairs that the driver uses
+	offloads  uint64 // what the driver lets the tap leave undone: feature bits
+	announce  bool   // the driver is asked to tell the network where it is
+	moved     bool   // the state comes from another host
+	failed    bool   // the tap can't be used any more
 	chain     chain
 	more      chain  // further buffers of a frame
 	heads     []used // buffers of a frame
-	rx        []byte // a frame
 	tx        []byte
-
-	switchControl atomic.Bool            // frames for switches may leave
-	refused       atomic.Uint64          // those that did not
-	refusedLast   atomic.Pointer[string] // protocol of the last one
-
-	received, sent atomic.Uint64 // bytes of Ethernet frames
-
-	vlan      atomic.Uint32
-	addresses addressTable
 
 	fed          bool // frames come from Feed, and the tap is left alone
 	parking      bool // the guest stands still and will go on
@@ -146,7 +86,6 @@ type Net struct {
 
 // netPair is one receive queue and one transmit queue with the tap's queue behind them.
 type netPair struct {
-	file    syscall.RawConn
 	fd      int
 	poll    platform.Registration
 	starved bool // no receive buffers: a kick tells when there are
@@ -167,38 +106,17 @@ type used struct {
 }
 
 // NewNet makes a NIC and puts it on the bus. It begins suspended. The device lock is held.
-func NewNet(p platform.Platform, h *pci.Host, c NetConfig) (*Net, error) {
-	if len(c.MAC) != 6 || c.MAC[0]&1 != 0 {
-		return nil, fmt.Errorf("NIC %d: %q is no unicast Ethernet address", c.Index, c.MAC)
+func NewNet(p platform.Platform, h *pci.Host, c netio.Config) (*Net, error) {
+	n := &Net{index: c.Index, tap: c.Tap, mtu: c.MTU, cable: true, linkUp: true, used: 1, tx: make([]byte, platform.MaxFrameBytes)}
+	if err := n.Open(c); err != nil {
+		return nil, err
 	}
-	if c.Tap == nil {
-		return nil, fmt.Errorf("NIC %d has no tap", c.Index)
-	}
-	if c.MTU != 0 && (c.MTU < MinMTU || c.MTU > MaxMTU) {
-		return nil, fmt.Errorf("NIC %d: an MTU of %d: between %d and %d are possible", c.Index, c.MTU, MinMTU, MaxMTU)
-	}
-	files := c.Tap.Files()
-	if len(files) < 1 || len(files) > tap.MaxQueues {
-		return nil, fmt.Errorf("NIC %d: a tap of %d queues: between 1 and %d are possible", c.Index, len(files), tap.MaxQueues)
-	}
-	n := &Net{index: c.Index, tap: c.Tap, permanent: [6]byte(c.MAC), mtu: c.MTU, cable: true, linkUp: true, used: 1,
-		pairs: make([]netPair, len(files)), rx: make([]byte, platform.MaxFrameBytes), tx: make([]byte, platform.MaxFrameBytes)}
-	n.setMAC(n.permanent)
-	n.SetSwitchControl(c.SwitchControl)
-	n.SetVLAN(c.VLAN)
-	n.plugged.Store(1)
-	for i, f := range files {
-		var err error
-		q := &n.pairs[i]
-		if q.file, err = f.SyscallConn(); err == nil {
-			err = q.file.Control(func(fd uintptr) { q.fd = int(fd) })
-		}
-		if err != nil {
-			return nil, fmt.Errorf("NIC %d: use its tap: %w", c.Index, err)
-		}
+	n.permanent, n.pairs = [6]byte(c.MAC), make([]netPair, len(c.Tap.Files()))
+	for i := range n.pairs {
+		n.pairs[i].fd = n.FD(i)
 	}
 	features := uint64(netOffered)
-	if len(files) > 1 {
+	if len(n.pairs) > 1 {
 		features |= netMQ
 	}
 	if c.MTU != 0 {
@@ -208,7 +126,7 @@ func NewNet(p platform.Platform, h *pci.Host, c NetConfig) (*Net, error) {
 		features |= netOfferedUSO
 	}
 	var sizes []uint16
-	for range files {
+	for range n.pairs {
 		sizes = append(sizes, netQueueSize, netQueueSize)
 	}
 	n.hotSlot = c.Slot
@@ -272,63 +190,6 @@ func (n *Net) followCable() {
 	}
 }
 
-// MAC is the address that the NIC has now: its driver may have changed it. It is safe from any
-// goroutine, with or without the device lock.
-func (n *Net) MAC() net.HardwareAddr {
-	var b [8]byte
-	binary.LittleEndian.PutUint64(b[:], n.mac.Load())
-	return b[:6]
-}
-
-func (n *Net) setMAC(mac [6]byte) {
-	var b [8]byte
-	copy(b[:], mac[:])
-	n.mac.Store(binary.LittleEndian.Uint64(b[:]))
-}
-
-// Emit puts a frame on the wire. It is safe from any goroutine, with or without the device lock. A
-// tap that can't take the frame now drops it, as wires do. The frame may have come from another host:
-// one that makes no sense is an error.
-func (n *Net) Emit(frame []byte) error {
-	h, err := checkFrame(frame, segmentMin)
-	if err != nil {
-		return fmt.Errorf("send a frame on NIC %d: %w", n.index, err)
-	}
-	if n.refuses(frame) { // held by a host whose program let it pass
-		return nil
-	}
-	n.learnAddress(frame)
-	pair := int(h.buffers)
-	if pair >= int(n.plugged.Load()) {
-		pair = 0
-	}
-	err = n.write(pair, frame)
-	if errors.Is(err, unix.EBADFD) && pair != 0 {
-		err = n.write(0, frame) // the queue has just left
-	}
-	if err != nil {
-		return fmt.Errorf("send a frame of %d bytes on NIC %d: %w", len(frame), n.index, err)
-	}
-	return nil
-}
-
-// write writes a frame to a queue of the tap. The kernel steers frames for the same flow to the queue
-// that it was written to last.
-func (n *Net) write(pair int, frame []byte) error {
-	var werr error
-	err := n.pairs[pair].file.Control(func(fd uintptr) {
-		for {
-			if werr = n.writeFrame(int(fd), frame); werr != unix.EINTR {
-				return
-			}
-		}
-	})
-	if werr == unix.EAGAIN || werr == unix.ENOBUFS {
-		werr = nil
-	}
-	return errors.Join(err, werr)
-}
-
 // start implements model: the driver takes over.
 func (n *Net) start() {
 	for i := range n.pairs {
@@ -354,7 +215,7 @@ func (n *Net) plug() error {
 	if err := n.tap.SetQueues(n.used); err != nil {
 		return fmt.Errorf("NIC %d: %w", n.index, err)
 	}
-	n.plugged.Store(int32(n.used))
+	n.UseQueues(n.used)
 	return nil
 }
 
@@ -384,8 +245,8 @@ func (n *Net) kick(i int) {
 
 func (n *Net) reset() {
 	n.offloads, n.used, n.announce, n.moved = 0, 1, false, false
-	n.setMAC(n.permanent)
-	n.addresses.forget()
+	n.SetMAC(n.permanent)
+	n.ForgetAddresses()
 	n.forgetParked()
 	n.updatePolling()
 }
@@ -427,24 +288,18 @@ func (n *Net) suspend() {
 // transmit takes a chain of a transmit queue. Frames that can't be Ethernet, or ask for what was not
 // negotiated, are dropped. The frame is copied before it is looked at: the guest may go on changing it.
 func (n *Net) transmit(pair int, c *chain) uint32 {
-	if c.readable < netHeaderSize+frameMin || c.readable > platform.MaxFrameBytes {
+	if c.readable < netio.HeaderBytes+netio.FrameMin || c.readable > platform.MaxFrameBytes {
 		return 0
 	}
 	frame := n.tx[:c.read(n.p.RAM(), 0, n.tx)]
-	h := parseHeader(frame)
-	h.flags &= headerNeedsCSUM // the others are for received frames
-	h.buffers = uint16(pair)
-	if h.tidy(frame, segmentMin) != nil || h.needs(true)&^n.features != 0 || n.refuses(frame) {
-		return 0
+	h := netio.ParseHeader(frame)
+	h.Flags &= netio.NeedsChecksum // the others are for received frames
+	h.Buffers = uint16(pair)
+	if h.Tidy(frame, netio.SegmentMin) == nil && needs(h, true)&^n.features == 0 {
+		n.Transmit(n.p.Output(), h, frame)
 	}
-	h.put(frame)
-	n.sent.Add(uint64(len(frame) - netHeaderSize))
-	n.p.Output().Transmit(n.index, frame)
 	return 0
 }
-
-// Traffic is how many bytes of Ethernet frames the guest has got and sent. It needs no lock.
-func (n *Net) Traffic() (received, sent uint64) { return n.received.Load(), n.sent.Load() }
 
 func (n *Net) config() []byte {
 	var c [12]byte

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 	"github.com/pollux-ha/pollux/vmm/virtio/virtiotest"
 )
@@ -54,14 +55,14 @@ func TestTransmit(t *testing.T) {
 	q := d.Queues[netTX]
 	f := frame(1)
 	whole := d.Put(f)
-	header, rest, ether := d.Alloc(netHeaderSize), d.Put(f[netHeaderSize:]), uint32(len(f)-netHeaderSize)
-	short := d.Put(make([]byte, netHeaderSize+frameMin-1))
+	header, rest, ether := d.Alloc(netio.HeaderBytes), d.Put(f[netio.HeaderBytes:]), uint32(len(f)-netio.HeaderBytes)
+	short := d.Put(make([]byte, netio.HeaderBytes+netio.FrameMin-1))
 	q.Add(virtiotest.Desc{Addr: whole, Len: uint32(len(f))})
-	q.Add(virtiotest.Desc{Addr: header, Len: netHeaderSize}, virtiotest.Desc{Addr: rest, Len: ether})
+	q.Add(virtiotest.Desc{Addr: header, Len: netio.HeaderBytes}, virtiotest.Desc{Addr: rest, Len: ether})
 	q.Add(virtiotest.Desc{Addr: header, Len: 5}, virtiotest.Desc{Addr: header, Len: 7},
 		virtiotest.Desc{Addr: rest, Len: 6}, virtiotest.Desc{Addr: rest + 6, Len: ether - 6})
-	q.AddIndirect(virtiotest.Desc{Addr: header, Len: netHeaderSize}, virtiotest.Desc{Addr: rest, Len: ether})
-	q.Add(virtiotest.Desc{Addr: short, Len: netHeaderSize + frameMin - 1})
+	q.AddIndirect(virtiotest.Desc{Addr: header, Len: netio.HeaderBytes}, virtiotest.Desc{Addr: rest, Len: ether})
+	q.Add(virtiotest.Desc{Addr: short, Len: netio.HeaderBytes + netio.FrameMin - 1})
 	q.Kick()
 	if n := len(q.Take()); n != 5 {
 		t.Fatalf("%d chains used", n)
@@ -108,7 +109,7 @@ func TestReceive(t *testing.T) {
 	}
 	for i, u := range used {
 		want := frame(i)
-		want[netNumBuffers] = 1
+		want[netio.BuffersAt] = 1
 		if got := d.Get(bufs[i], uint64(u.Len)); !bytes.Equal(got, want) || !bytes.Equal(seen[i], frame(i)) {
 			t.Errorf("frame %d is %q", i, got)
 		}
@@ -130,7 +131,7 @@ func TestReceive(t *testing.T) {
 	if used := q.Take(); len(used) != 0 {
 		t.Fatalf("frames went into a buffer that is too small: %v", used)
 	}
-	if received, sent := r.net.Traffic(); received != uint64(len(bytes.Join(seen, nil))-3*netHeaderSize) || sent != 0 {
+	if received, sent := r.net.Traffic(); received != uint64(len(bytes.Join(seen, nil))-3*netio.HeaderBytes) || sent != 0 {
 		t.Errorf("%d bytes received, %d sent", received, sent)
 	}
 }
@@ -156,11 +157,11 @@ func TestReceiveOnlyWhenActive(t *testing.T) {
 		t.Fatalf("used %v", used)
 	}
 	r.Do(func() {
-		if !r.net.Inject(frame(3)) || r.net.Inject(frame(4)[:netHeaderSize+10]) {
+		if !r.net.Inject(frame(3)) || r.net.Inject(frame(4)[:netio.HeaderBytes+10]) {
 			t.Error("injected: a good frame was refused, or a bad one taken")
 		}
 	})
-	if used := q.Take(); len(used) != 1 || !bytes.Equal(d.Get(bufs[1]+netHeaderSize, uint64(used[0].Len-netHeaderSize)), frame(3)[netHeaderSize:]) {
+	if used := q.Take(); len(used) != 1 || !bytes.Equal(d.Get(bufs[1]+netio.HeaderBytes, uint64(used[0].Len-netio.HeaderBytes)), frame(3)[netio.HeaderBytes:]) {
 		t.Fatalf("used %v", used)
 	}
 	r.Do(func() { r.net.SetActive(false) })
@@ -198,7 +199,7 @@ func TestPark(t *testing.T) {
 	for i := range 4 {
 		r.send(t, frame(i))
 	}
-	r.send(t, frame(9)[:netHeaderSize+5])
+	r.send(t, frame(9)[:netio.HeaderBytes+5])
 	r.RunPolls()
 	if len(seen) != 4 {
 		t.Fatalf("%d frames observed in a stay", len(seen))
@@ -227,14 +228,14 @@ func TestPark(t *testing.T) {
 		t.Fatalf("%d buffers used, %d frames observed", len(used), len(seen))
 	}
 	for i, u := range used {
-		if got := d.Get(bufs[i]+netHeaderSize, uint64(u.Len-netHeaderSize)); !bytes.Equal(got, frame(i)[netHeaderSize:]) || !bytes.Equal(seen[i], frame(i)) {
+		if got := d.Get(bufs[i]+netio.HeaderBytes, uint64(u.Len-netio.HeaderBytes)); !bytes.Equal(got, frame(i)[netio.HeaderBytes:]) || !bytes.Equal(seen[i], frame(i)) {
 			t.Errorf("frame %d is %q, observed as %q", i, got, seen[i])
 		}
 	}
 }
 
 func TestParkBounds(t *testing.T) {
-	for _, c := range []struct{ size, most int }{{60, parkedFrames}, {9000, parkedBytes / 9000}} {
+	for _, c := range []struct{ size, most int }{{60, netio.ParkedFrames}, {9000, netio.ParkedBytes / 9000}} {
 		r := newRig(t)
 		r.activate(t)
 		d := nic(t, r, 0)
@@ -413,7 +414,7 @@ func TestNetRestore(t *testing.T) {
 func TestNetConfigErrors(t *testing.T) {
 	r := newRig(t)
 	r.Do(func() {
-		for _, c := range []NetConfig{
+		for _, c := range []netio.Config{
 			{MAC: testMAC}, {Tap: r.tap}, {Tap: r.tap, MAC: []byte{1, 0, 0, 0, 0, 0}}, {Tap: &taptest.Tap{}, MAC: testMAC},
 			{Tap: r.tap, MAC: testMAC, MTU: 1000}, {Tap: r.tap, MAC: testMAC, MTU: 65536},
 		} {

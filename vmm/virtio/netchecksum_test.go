@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
@@ -18,7 +19,7 @@ import (
 // datagram is a UDP frame whose checksum is left to whoever needs it, with its header.
 func datagram(version int, tag string, port uint16, data string) []byte {
 	be := binary.BigEndian
-	length := uint16(udpHeader + len(data))
+	length := uint16(netio.UDPHeader + len(data))
 	ip, ether, addresses := make([]byte, 20), "\x08\x00", 12
 	if version == 6 {
 		ip, ether, addresses = make([]byte, 40), "\x86\xdd", 8
@@ -31,8 +32,8 @@ func datagram(version int, tag string, port uint16, data string) []byte {
 	udp = be.AppendUint16(be.AppendUint16(udp, length), sum(uint32(unix.IPPROTO_UDP)+uint32(length), ip[addresses:]))
 	p := append([]byte("\x52\x54\x00\x01\x02\x03\x52\x54\x00\x01\x02\x04"+tag+ether), ip...)
 	f := taptest.Frame(append(append(p, udp...), data...))
-	h := netHeader{flags: headerNeedsCSUM, csumStart: uint16(len(p)), csumOffset: udpChecksum}
-	h.put(f)
+	h := netio.Header{Flags: netio.NeedsChecksum, CsumStart: uint16(len(p)), CsumOffset: netio.UDPChecksum}
+	h.Put(f)
 	return f
 }
 
@@ -50,31 +51,31 @@ func TestChecksumOfDHCP(t *testing.T) {
 		{4, "", 53, "a query", false}, {6, "", 5353, "a name", false},
 	} {
 		f := datagram(c.version, c.tag, c.port, c.data)
-		before, h := bytes.Clone(f), parseHeader(f)
-		if err := h.tidy(f, 1); err != nil {
+		before, h := bytes.Clone(f), netio.ParseHeader(f)
+		if err := h.Tidy(f, 1); err != nil {
 			t.Fatal(err)
 		}
-		start := netHeaderSize + int(h.csumStart)
-		h.finishChecksum(f)
+		start := netio.HeaderBytes + int(h.CsumStart)
+		h.FinishChecksum(f)
 		if !c.whole {
-			if h != parseHeader(before) || !bytes.Equal(f, before) {
+			if h != netio.ParseHeader(before) || !bytes.Equal(f, before) {
 				t.Errorf("port %d was touched", c.port)
 			}
 			continue
 		}
-		pseudo := binary.BigEndian.Uint16(before[start+udpChecksum:])
+		pseudo := binary.BigEndian.Uint16(before[start+netio.UDPChecksum:])
 		rest := bytes.Clone(f[start:])
-		if got := sum(uint32(pseudo), rest); got != 0xffff || h != (netHeader{flags: headerDataValid}) {
+		if got := sum(uint32(pseudo), rest); got != 0xffff || h != (netio.Header{Flags: netio.DataValid}) {
 			t.Errorf("port %d, %q: the sum is %#x, the header %+v", c.port, c.data, got, h)
 		}
 	}
 	// A sum of 0 is written as its other form: 0 means that there is none.
 	f := datagram(4, "", 68, "\x00\x00")
-	h := parseHeader(f)
-	rest := f[netHeaderSize+int(h.csumStart):]
-	binary.BigEndian.PutUint16(rest[udpHeader:], ^sum(0, rest))
-	if h.finishChecksum(f); binary.BigEndian.Uint16(rest[udpChecksum:]) != 0xffff {
-		t.Errorf("a checksum of %#x", binary.BigEndian.Uint16(rest[udpChecksum:]))
+	h := netio.ParseHeader(f)
+	rest := f[netio.HeaderBytes+int(h.CsumStart):]
+	binary.BigEndian.PutUint16(rest[netio.UDPHeader:], ^sum(0, rest))
+	if h.FinishChecksum(f); binary.BigEndian.Uint16(rest[netio.UDPChecksum:]) != 0xffff {
+		t.Errorf("a checksum of %#x", binary.BigEndian.Uint16(rest[netio.UDPChecksum:]))
 	}
 }
 
@@ -91,25 +92,25 @@ func TestDHCPAnswer(t *testing.T) {
 			if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: l.Attrs().Index, State: netlink.NUD_PERMANENT, IP: client, HardwareAddr: testMAC}); err != nil {
 				t.Fatal(err)
 			}
-			s, err := net.ListenUDP("udp4", &net.UDPAddr{IP: server, Port: portDHCPServer})
+			s, err := net.ListenUDP("udp4", &net.UDPAddr{IP: server, Port: 67})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer s.Close()
 			c := newCard(t, p, features, 20)
-			if _, err := s.WriteTo([]byte("an offer of an address"), &net.UDPAddr{IP: client, Port: portDHCPClient}); err != nil {
+			if _, err := s.WriteTo([]byte("an offer of an address"), &net.UDPAddr{IP: client, Port: 68}); err != nil {
 				t.Fatal(err)
 			}
 			for end := time.Now().Add(platformtest.Patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 				c.RunPolls()
 				for _, u := range c.d.Queues[netRX].Take() {
-					ip := c.d.Get(c.bufs[u.ID], uint64(u.Len))[netHeaderSize+frameMin:]
+					ip := c.d.Get(c.bufs[u.ID], uint64(u.Len))[netio.HeaderBytes+netio.FrameMin:]
 					if ip[0] != 0x45 || ip[9] != unix.IPPROTO_UDP {
 						continue
 					}
 					udp := ip[20:binary.BigEndian.Uint16(ip[2:])]
 					if got := sum(uint32(unix.IPPROTO_UDP)+uint32(len(udp)), append(bytes.Clone(ip[12:20]), udp...)); got != 0xffff {
-						t.Errorf("the answer's UDP checksum is wrong in the guest: %#x", binary.BigEndian.Uint16(udp[udpChecksum:]))
+						t.Errorf("the answer's UDP checksum is wrong in the guest: %#x", binary.BigEndian.Uint16(udp[netio.UDPChecksum:]))
 					}
 					return
 				}

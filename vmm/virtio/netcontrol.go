@@ -47,7 +47,7 @@ func (n *Net) obey(class, command byte, data []byte) bool {
 		if len(data) != 6 || data[0]&1 != 0 {
 			return false
 		}
-		n.setMAC([6]byte(data))
+		n.SetMAC([6]byte(data))
 		n.generation++
 		return true
 	case class == ctrlAnnounce && command == 0 && n.negotiated(netGuestAnnounce):

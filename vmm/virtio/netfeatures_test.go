@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
@@ -21,19 +22,19 @@ const everything = netOffered | netOfferedUSO | netMQ | netMTU | virtiotest.Indi
 func segments(version, n int) []byte {
 	ip := append([]byte{0x45}, make([]byte, 19)...)
 	ether := []byte{8, 0}
-	gso := byte(gsoTCPv4)
+	gso := byte(netio.GSOTCPv4)
 	if version == 6 {
-		ip, ether, gso = append([]byte{0x60}, make([]byte, 39)...), []byte{0x86, 0xdd}, gsoTCPv6
+		ip, ether, gso = append([]byte{0x60}, make([]byte, 39)...), []byte{0x86, 0xdd}, netio.GSOTCPv6
 	}
-	tcp := make([]byte, tcpHeaderMin)
+	tcp := make([]byte, netio.TCPHeaderMin)
 	tcp[12] = 5 << 4
 	p := append([]byte("\x52\x54\x00\x01\x02\x03\x52\x54\x00\x01\x02\x04"), ether...)
 	p = append(append(append(p, ip...), tcp...), bytes.Repeat([]byte("0123456789"), n/10)...)
 	f := taptest.Frame(p)
-	start := frameMin + len(ip)
-	h := netHeader{flags: headerNeedsCSUM, gso: gso, segment: 1448, csumStart: uint16(start), csumOffset: tcpChecksum}
-	h.length = uint16(start + tcpHeaderMin)
-	h.put(f)
+	start := netio.FrameMin + len(ip)
+	h := netio.Header{Flags: netio.NeedsChecksum, GSO: gso, Segment: 1448, CsumStart: uint16(start), CsumOffset: netio.TCPChecksum}
+	h.Length = uint16(start + netio.TCPHeaderMin)
+	h.Put(f)
 	return f
 }
 
@@ -53,7 +54,7 @@ func tell(t testing.TB, d *virtiotest.Driver, queue int, class, command byte, da
 
 func TestControl(t *testing.T) {
 	le := binary.LittleEndian
-	r := newRigWith(t, 1, taptest.New(t, 3), NetConfig{MTU: 9000, USO: true})
+	r := newRigWith(t, 1, taptest.New(t, 3), netio.Config{MTU: 9000, USO: true})
 	r.activate(t)
 	d := nic(t, r, everything)
 	if got := r.Load(d.Device+8, 4); got != 9000<<16|3 {
@@ -126,7 +127,7 @@ func TestControl(t *testing.T) {
 
 // A driver that does not know of several pairs finds the control queue behind the first.
 func TestControlQueueWithoutMQ(t *testing.T) {
-	r := newRigWith(t, 1, taptest.New(t, 2), NetConfig{})
+	r := newRigWith(t, 1, taptest.New(t, 2), netio.Config{})
 	r.activate(t)
 	d := nic(t, r, netOffered)
 	if got := tell(t, d, 2, ctrlMAC, ctrlMACAddr, []byte{2, 1, 1, 1, 1, 1}); got != ctrlOK {
@@ -145,7 +146,7 @@ func TestControlQueueWithoutMQ(t *testing.T) {
 }
 
 func TestPairs(t *testing.T) {
-	r := newRigWith(t, 1, taptest.New(t, 2), NetConfig{})
+	r := newRigWith(t, 1, taptest.New(t, 2), netio.Config{})
 	r.activate(t)
 	d := nic(t, r, everything)
 	for _, q := range []int{0, 2} {
@@ -178,7 +179,7 @@ func TestPairs(t *testing.T) {
 	// What the guest sends names its pair, and leaves by its queue, here and on the other host.
 	d.Queues[3].Add(virtiotest.Desc{Addr: d.Put(frame(4)), Len: uint32(len(frame(4)))})
 	d.Queues[3].Kick()
-	if len(r.Frames) != 1 || r.Frames[0].Data[netNumBuffers] != 1 {
+	if len(r.Frames) != 1 || r.Frames[0].Data[netio.BuffersAt] != 1 {
 		t.Fatalf("frames %v", r.Frames)
 	}
 	sent := r.Frames[0].Data
@@ -275,14 +276,14 @@ func TestOffloads(t *testing.T) {
 
 // A driver that does not know of checksums hears of none.
 func TestDataValid(t *testing.T) {
-	for features, want := range map[uint64]byte{0: 0, netGuestCSUM: headerDataValid} {
+	for features, want := range map[uint64]byte{0: 0, netGuestCSUM: netio.DataValid} {
 		r := newRig(t)
 		r.activate(t)
 		d := nic(t, r, features)
 		bufs := addRX(d, 1, 2048)
 		d.Queues[netRX].Kick()
 		f := frame(1)
-		f[0] = headerDataValid
+		f[0] = netio.DataValid
 		r.send(t, f)
 		r.RunPolls()
 		if used := d.Queues[netRX].Take(); len(used) != 1 || d.Get(bufs[0], 1)[0] != want {
@@ -326,29 +327,29 @@ func TestMergeableBuffers(t *testing.T) {
 	for i, u := range used[:4] {
 		got = append(got, d.Get(bufs[i], uint64(u.Len))...)
 	}
-	if got[netNumBuffers] != 4 {
-		t.Errorf("%d buffers", got[netNumBuffers])
+	if got[netio.BuffersAt] != 4 {
+		t.Errorf("%d buffers", got[netio.BuffersAt])
 	}
-	if got[netNumBuffers] = 0; !bytes.Equal(got, f) {
+	if got[netio.BuffersAt] = 0; !bytes.Equal(got, f) {
 		t.Error("another frame was received")
 	}
-	if got := d.Get(bufs[4]+netHeaderSize, uint64(used[4].Len-netHeaderSize)); !bytes.Equal(got, frame(2)[netHeaderSize:]) {
+	if got := d.Get(bufs[4]+netio.HeaderBytes, uint64(used[4].Len-netio.HeaderBytes)); !bytes.Equal(got, frame(2)[netio.HeaderBytes:]) {
 		t.Errorf("then %q", got)
 	}
 	// A frame for which a full queue has no room is dropped, and the next one received.
 	for range int(q.Size) {
-		q.Add(virtiotest.Desc{Addr: bufs[0], Len: netHeaderSize, Flags: writable})
+		q.Add(virtiotest.Desc{Addr: bufs[0], Len: netio.HeaderBytes, Flags: writable})
 	}
 	q.Kick()
 	r.send(t, f)
 	r.send(t, frame(3))
 	r.RunPolls()
-	if used := q.Take(); len(used) != (len(frame(3))+netHeaderSize-1)/netHeaderSize {
+	if used := q.Take(); len(used) != (len(frame(3))+netio.HeaderBytes-1)/netio.HeaderBytes {
 		t.Errorf("%d buffers used", len(used))
 	}
 	// A first buffer without room for the header is the driver's mistake.
 	d = nic(t, r, everything)
-	addRX(d, 1, netHeaderSize-1)
+	addRX(d, 1, netio.HeaderBytes-1)
 	addRX(d, 1, 2048)
 	d.Queues[netRX].Kick()
 	r.send(t, frame(4))
@@ -431,7 +432,7 @@ func TestNetRestoreVersion1(t *testing.T) {
 			}
 		}
 	})
-	to := newRigWith(t, 1, taptest.New(t, 2), NetConfig{})
+	to := newRigWith(t, 1, taptest.New(t, 2), netio.Config{})
 	to.Do(func() {
 		to.CopyRAM(r.Machine)
 		for n := range old {
@@ -458,8 +459,8 @@ func TestNetRestoreVersion1(t *testing.T) {
 }
 
 func TestHeaders(t *testing.T) {
-	type header = netHeader
-	tcp := header{flags: headerNeedsCSUM, gso: gsoTCPv4, length: 54, segment: 1448, csumStart: 34, csumOffset: 16}
+	type header = netio.Header
+	tcp := header{Flags: netio.NeedsChecksum, GSO: netio.GSOTCPv4, Length: 54, Segment: 1448, CsumStart: 34, CsumOffset: 16}
 	with := func(h header, change func(*header)) header { change(&h); return h }
 	p := segments(4, 3000)
 	for _, c := range []struct {
@@ -468,64 +469,64 @@ func TestHeaders(t *testing.T) {
 		ok   bool
 	}{
 		{"plain", header{}, true},
-		{"checked", header{flags: headerDataValid}, true},
-		{"checksum", header{flags: headerNeedsCSUM, csumStart: 34, csumOffset: 16}, true},
+		{"checked", header{Flags: netio.DataValid}, true},
+		{"checksum", header{Flags: netio.NeedsChecksum, CsumStart: 34, CsumOffset: 16}, true},
 		{"segments", tcp, true},
-		{"segments of a congested flow", with(tcp, func(h *header) { h.gso |= gsoECN }), true},
-		{"fragments", with(tcp, func(h *header) { h.gso, h.csumOffset, h.length = gsoUDP, udpChecksum, 42 }), true},
-		{"datagrams", with(tcp, func(h *header) { h.gso, h.csumOffset, h.length = gsoUDPL4, udpChecksum, 42 }), true},
-		{"unknown flag", header{flags: 8}, false},
-		{"a length without segments", header{length: 54}, false},
-		{"a checksum's place without one", header{csumStart: 34}, false},
-		{"checksum in the Ethernet header", header{flags: headerNeedsCSUM, csumStart: 13, csumOffset: 16}, false},
-		{"checksum after the end", header{flags: headerNeedsCSUM, csumStart: uint16(len(p) - netHeaderSize), csumOffset: 0}, false},
-		{"checksum over the end", header{flags: headerNeedsCSUM, csumStart: uint16(len(p) - netHeaderSize - 2), csumOffset: 1}, false},
-		{"checksum far away", header{flags: headerNeedsCSUM, csumStart: 0xffff, csumOffset: 0xffff}, false},
-		{"segments without a checksum", with(tcp, func(h *header) { h.flags = 0 }), false},
-		{"segments of no size", with(tcp, func(h *header) { h.segment = 0 }), false},
-		{"segments of a few bytes", with(tcp, func(h *header) { h.segment = segmentMin - 1 }), false},
-		{"segments by fragments", with(tcp, func(h *header) { h.segment = byFragments }), false},
-		{"segments without a size", header{segment: 1}, false},
-		{"segments of an unknown kind", with(tcp, func(h *header) { h.gso = 2 }), false},
-		{"fragments of a congested flow", with(tcp, func(h *header) { h.gso, h.csumOffset, h.length = gsoUDP|gsoECN, udpChecksum, 42 }), false},
-		{"checksum of another protocol", with(tcp, func(h *header) { h.csumOffset = udpChecksum }), false},
-		{"version 6 in version 4", with(tcp, func(h *header) { h.gso = gsoTCPv6 }), false},
-		{"TCP in the IP header", with(tcp, func(h *header) { h.csumStart, h.length = 33, 53 }), false},
-		{"TCP over the end", with(tcp, func(h *header) { h.csumStart, h.length = uint16(len(p)-netHeaderSize-19), 0 }), false},
-		{"a hint too short", with(tcp, func(h *header) { h.length = 14 }), false},
-		{"a hint too long", with(tcp, func(h *header) { h.length = 0xffff }), false},
-		{"too many datagrams", with(tcp, func(h *header) { h.gso, h.csumOffset, h.length, h.segment = gsoUDPL4, udpChecksum, 42, 8 }), false},
+		{"segments of a congested flow", with(tcp, func(h *header) { h.GSO |= netio.GSOECN }), true},
+		{"fragments", with(tcp, func(h *header) { h.GSO, h.CsumOffset, h.Length = netio.GSOUDP, netio.UDPChecksum, 42 }), true},
+		{"datagrams", with(tcp, func(h *header) { h.GSO, h.CsumOffset, h.Length = netio.GSOUDPL4, netio.UDPChecksum, 42 }), true},
+		{"unknown flag", header{Flags: 8}, false},
+		{"a length without segments", header{Length: 54}, false},
+		{"a checksum's place without one", header{CsumStart: 34}, false},
+		{"checksum in the Ethernet header", header{Flags: netio.NeedsChecksum, CsumStart: 13, CsumOffset: 16}, false},
+		{"checksum after the end", header{Flags: netio.NeedsChecksum, CsumStart: uint16(len(p) - netio.HeaderBytes), CsumOffset: 0}, false},
+		{"checksum over the end", header{Flags: netio.NeedsChecksum, CsumStart: uint16(len(p) - netio.HeaderBytes - 2), CsumOffset: 1}, false},
+		{"checksum far away", header{Flags: netio.NeedsChecksum, CsumStart: 0xffff, CsumOffset: 0xffff}, false},
+		{"segments without a checksum", with(tcp, func(h *header) { h.Flags = 0 }), false},
+		{"segments of no size", with(tcp, func(h *header) { h.Segment = 0 }), false},
+		{"segments of a few bytes", with(tcp, func(h *header) { h.Segment = netio.SegmentMin - 1 }), false},
+		{"segments by fragments", with(tcp, func(h *header) { h.Segment = 0xffff }), false},
+		{"segments without a size", header{Segment: 1}, false},
+		{"segments of an unknown kind", with(tcp, func(h *header) { h.GSO = 2 }), false},
+		{"fragments of a congested flow", with(tcp, func(h *header) { h.GSO, h.CsumOffset, h.Length = netio.GSOUDP|netio.GSOECN, netio.UDPChecksum, 42 }), false},
+		{"checksum of another protocol", with(tcp, func(h *header) { h.CsumOffset = netio.UDPChecksum }), false},
+		{"version 6 in version 4", with(tcp, func(h *header) { h.GSO = netio.GSOTCPv6 }), false},
+		{"TCP in the IP header", with(tcp, func(h *header) { h.CsumStart, h.Length = 33, 53 }), false},
+		{"TCP over the end", with(tcp, func(h *header) { h.CsumStart, h.Length = uint16(len(p)-netio.HeaderBytes-19), 0 }), false},
+		{"a hint too short", with(tcp, func(h *header) { h.Length = 14 }), false},
+		{"a hint too long", with(tcp, func(h *header) { h.Length = 0xffff }), false},
+		{"too many datagrams", with(tcp, func(h *header) { h.GSO, h.CsumOffset, h.Length, h.Segment = netio.GSOUDPL4, netio.UDPChecksum, 42, 8 }), false},
 	} {
-		c.h.put(p)
-		if _, err := checkFrame(p, segmentMin); (err == nil) != c.ok {
+		c.h.Put(p)
+		if _, err := netio.CheckFrame(p, netio.SegmentMin); (err == nil) != c.ok {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 	for size, ok := range []bool{false, true} {
-		h := with(tcp, func(h *header) { h.segment = uint16(size) })
-		h.put(p)
-		if _, err := checkFrame(p, 1); (err == nil) != ok {
+		h := with(tcp, func(h *header) { h.Segment = uint16(size) })
+		h.Put(p)
+		if _, err := netio.CheckFrame(p, 1); (err == nil) != ok {
 			t.Errorf("segments of %d bytes from the wire: %v", size, err)
 		}
 	}
-	for n := range netHeaderSize + frameMin {
-		if _, err := checkFrame(make([]byte, n), segmentMin); err == nil {
+	for n := range netio.HeaderBytes + netio.FrameMin {
+		if _, err := netio.CheckFrame(make([]byte, n), netio.SegmentMin); err == nil {
 			t.Errorf("a frame of %d bytes", n)
 		}
 	}
-	if _, err := checkFrame(make([]byte, platform.MaxFrameBytes+1), segmentMin); err == nil {
+	if _, err := netio.CheckFrame(make([]byte, platform.MaxFrameBytes+1), netio.SegmentMin); err == nil {
 		t.Error("a frame that is too long")
 	}
 	// VLAN tags move everything by four bytes.
-	tagged := append(append(append([]byte(nil), p[:netHeaderSize+12]...), 0x81, 0, 0, 7), p[netHeaderSize+12:]...)
-	h := with(tcp, func(h *header) { h.csumStart, h.length = 38, 58 })
-	h.put(tagged)
-	if _, err := checkFrame(tagged, segmentMin); err != nil {
+	tagged := append(append(append([]byte(nil), p[:netio.HeaderBytes+12]...), 0x81, 0, 0, 7), p[netio.HeaderBytes+12:]...)
+	h := with(tcp, func(h *header) { h.CsumStart, h.Length = 38, 58 })
+	h.Put(tagged)
+	if _, err := netio.CheckFrame(tagged, netio.SegmentMin); err != nil {
 		t.Error(err)
 	}
-	h = with(h, func(h *header) { h.gso = gsoTCPv6 })
-	h.put(tagged)
-	if _, err := checkFrame(tagged, segmentMin); err == nil {
+	h = with(h, func(h *header) { h.GSO = netio.GSOTCPv6 })
+	h.Put(tagged)
+	if _, err := netio.CheckFrame(tagged, netio.SegmentMin); err == nil {
 		t.Error("version 6 in version 4 behind a tag")
 	}
 }
@@ -538,7 +539,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte{1, 5, 0, 0, 200, 0, 34, 0, 6, 0, 9, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 8, 0, 0x45}, uint64(everything))
 	f.Fuzz(func(t *testing.T, frame []byte, features uint64) {
 		frame = frame[:min(len(frame), 9000)]
-		r := newRigWith(t, 1, taptest.New(t, 2), NetConfig{USO: true})
+		r := newRigWith(t, 1, taptest.New(t, 2), netio.Config{USO: true})
 		r.activate(t)
 		d := nic(t, r, features)
 		addRX(d, 40, 300)
@@ -554,11 +555,11 @@ func FuzzFrame(f *testing.F) {
 		d.Queues[netTX].Add(virtiotest.Desc{Addr: d.Put(frame), Len: uint32(len(frame))})
 		d.Queues[netTX].Kick()
 		for _, sent := range r.Frames {
-			h, err := checkFrame(sent.Data, segmentMin)
+			h, err := netio.CheckFrame(sent.Data, netio.SegmentMin)
 			if err != nil {
 				t.Fatalf("the guest has sent what no wire takes: %v", err)
 			}
-			if h.needs(true)&^d.Offered() != 0 || !bytes.Equal(sent.Data[netHeaderSize:], frame[netHeaderSize:]) {
+			if needs(h, true)&^d.Offered() != 0 || !bytes.Equal(sent.Data[netio.HeaderBytes:], frame[netio.HeaderBytes:]) {
 				t.Fatalf("sent %+v", h)
 			}
 		}
@@ -571,7 +572,7 @@ func FuzzControl(f *testing.F) {
 	f.Add([]byte{4, ctrlMQ, 0, 2, 0, 10, ctrlGuestOffloads, 0, 2, 1, 0, 0, 0, 0, 0, 0, 8, ctrlMAC, 1, 2, 2, 2, 2, 2, 2, 2, ctrlAnnounce, 0})
 	f.Add([]byte{10, ctrlMAC, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, ctrlRX, 1, 1})
 	f.Fuzz(func(t *testing.T, commands []byte) {
-		r := newRigWith(t, 1, taptest.New(t, 2), NetConfig{USO: true, MTU: 1500})
+		r := newRigWith(t, 1, taptest.New(t, 2), netio.Config{USO: true, MTU: 1500})
 		r.activate(t)
 		d := nic(t, r, everything)
 		addRX(d, 4, 2048)

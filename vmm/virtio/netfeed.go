@@ -1,7 +1,6 @@
 package virtio
 
-// fedBytes bounds what a fed NIC keeps for a guest that has no room for it. More is dropped, as on any network.
-const fedBytes = 4 << 20
+import "github.com/pollux-ha/pollux/vmm/netio"
 
 // SetFed has a suspended NIC leave its tap alone, and take frames from Feed instead; or ends that. The guest is not asked to tell the network where it
 // is: it has not moved. The device lock is held.
@@ -11,7 +10,7 @@ func (n *Net) SetFed(on bool) { n.fed = on }
 // host: one that makes no sense, or that this guest's driver does not expect, is dropped. The device lock is held.
 func (n *Net) Feed(frame []byte) {
 	pair, ok := n.pairFor(frame)
-	if !ok || !n.running() || !n.fed || n.parkedBytes+len(frame) > fedBytes {
+	if !ok || !n.running() || !n.fed || n.parkedBytes+len(frame) > netio.FedBytes {
 		return
 	}
 	n.pairs[pair].parked = append(n.pairs[pair].parked, parkedFrame{frame, true})

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 	"github.com/pollux-ha/pollux/vmm/tap"
@@ -76,7 +77,7 @@ func newCard(t *testing.T, p *tap.Tap, features uint64, n int) *card {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.net, err = NewNet(c, h, NetConfig{Tap: p, MAC: testMAC}); err != nil {
+		if c.net, err = NewNet(c, h, netio.Config{Tap: p, MAC: testMAC}); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.net.Activate(); err != nil {
@@ -98,10 +99,10 @@ func newCard(t *testing.T, p *tap.Tap, features uint64, n int) *card {
 }
 
 // send sends an Ethernet frame after a header.
-func (c *card) send(t *testing.T, h netHeader, p []byte) {
+func (c *card) send(t *testing.T, h netio.Header, p []byte) {
 	t.Helper()
-	f := append(make([]byte, netHeaderSize), p...)
-	h.put(f)
+	f := append(make([]byte, netio.HeaderBytes), p...)
+	h.Put(f)
 	q := c.d.Queues[netTX]
 	before := len(c.Frames)
 	q.Add(virtiotest.Desc{Addr: c.d.Put(f), Len: uint32(len(f))})
@@ -123,7 +124,7 @@ func (c *card) next(t *testing.T) []byte {
 		for len(c.received) > 0 {
 			f := c.received[0]
 			c.received = c.received[1:]
-			if p := f[netHeaderSize:]; binary.BigEndian.Uint16(p[12:]) == etherIPv4 && p[23] == unix.IPPROTO_TCP {
+			if p := f[netio.HeaderBytes:]; binary.BigEndian.Uint16(p[12:]) == unix.ETH_P_IP && p[23] == unix.IPPROTO_TCP {
 				return f
 			}
 		}
@@ -134,7 +135,7 @@ func (c *card) next(t *testing.T) []byte {
 		c.RunPolls()
 		used := q.Take()
 		for i := 0; i < len(used); {
-			n := max(1, int(binary.LittleEndian.Uint16(c.d.Get(c.bufs[used[i].ID]+netNumBuffers, 2))))
+			n := max(1, int(binary.LittleEndian.Uint16(c.d.Get(c.bufs[used[i].ID]+netio.BuffersAt, 2))))
 			var f []byte
 			for _, u := range used[i : i+n] {
 				f = append(f, c.d.Get(c.bufs[u.ID], uint64(u.Len))...)
@@ -166,21 +167,21 @@ const (
 func (c *conversation) packet(flags byte, data []byte) []byte {
 	be := binary.BigEndian
 	p := append(append([]byte(nil), c.to...), c.from...)
-	p = be.AppendUint16(p, etherIPv4)
+	p = be.AppendUint16(p, unix.ETH_P_IP)
 	ip := make([]byte, 20)
 	ip[0], ip[8], ip[9] = 0x45, 64, unix.IPPROTO_TCP
-	be.PutUint16(ip[2:], uint16(20+tcpHeaderMin+len(data)))
+	be.PutUint16(ip[2:], uint16(20+netio.TCPHeaderMin+len(data)))
 	copy(ip[12:], c.guest[:])
 	copy(ip[16:], c.far[:])
 	be.PutUint16(ip[10:], ^sum(0, ip))
-	tcp := make([]byte, tcpHeaderMin)
+	tcp := make([]byte, netio.TCPHeaderMin)
 	be.PutUint16(tcp[0:], 40000)
 	be.PutUint16(tcp[2:], c.port)
 	be.PutUint32(tcp[4:], c.seq)
 	be.PutUint32(tcp[8:], c.ack)
 	tcp[12], tcp[13] = 5<<4, flags
 	be.PutUint16(tcp[14:], 0xffff)
-	be.PutUint16(tcp[tcpChecksum:], pseudo(ip, tcpHeaderMin+len(data)))
+	be.PutUint16(tcp[netio.TCPChecksum:], pseudo(ip, netio.TCPHeaderMin+len(data)))
 	return append(append(append(p, ip...), tcp...), data...)
 }
 
@@ -200,8 +201,8 @@ func pseudo(ip []byte, length int) uint16 {
 }
 
 var (
-	withChecksum = netHeader{flags: headerNeedsCSUM, csumStart: 34, csumOffset: tcpChecksum}
-	withSegments = netHeader{flags: headerNeedsCSUM, csumStart: 34, csumOffset: tcpChecksum, gso: gsoTCPv4, segment: 1400, length: 54}
+	withChecksum = netio.Header{Flags: netio.NeedsChecksum, CsumStart: 34, CsumOffset: netio.TCPChecksum}
+	withSegments = netio.Header{Flags: netio.NeedsChecksum, CsumStart: 34, CsumOffset: netio.TCPChecksum, GSO: netio.GSOTCPv4, Segment: 1400, Length: 54}
 )
 
 // TestSegmentsOnABridge sends TCP that is still to be segmented to a bridge, at whose other port nobody
@@ -248,14 +249,14 @@ func TestSegmentsOnABridge(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		f := p[netHeaderSize:n]
-		if binary.BigEndian.Uint16(f[12:]) != etherIPv4 || f[23] != unix.IPPROTO_TCP {
+		f := p[netio.HeaderBytes:n]
+		if binary.BigEndian.Uint16(f[12:]) != unix.ETH_P_IP || f[23] != unix.IPPROTO_TCP {
 			continue
 		}
 		ip, tcp := f[14:34], f[34:]
 		tcp = tcp[:int(binary.BigEndian.Uint16(ip[2:]))-20]
-		if !bytes.Equal(p[:10], make([]byte, 10)) || len(tcp) > tcpHeaderMin+1400 {
-			t.Fatalf("a frame of %d bytes with header % x", len(f), p[:netHeaderSize])
+		if !bytes.Equal(p[:10], make([]byte, 10)) || len(tcp) > netio.TCPHeaderMin+1400 {
+			t.Fatalf("a frame of %d bytes with header % x", len(f), p[:netio.HeaderBytes])
 		}
 		if sum(uint32(pseudo(ip, len(tcp))), tcp) != 0xffff || sum(0, ip) != 0xffff {
 			t.Fatalf("a wrong checksum: % x", f[:54])
@@ -263,7 +264,7 @@ func TestSegmentsOnABridge(t *testing.T) {
 		if seq := binary.BigEndian.Uint32(tcp[4:]); seq != 1000+uint32(len(got)) {
 			t.Fatalf("sequence number %d after %d bytes", seq, len(got))
 		}
-		got = append(got, tcp[tcpHeaderMin:]...)
+		got = append(got, tcp[netio.TCPHeaderMin:]...)
 	}
 	if !bytes.Equal(got, data) {
 		t.Error("other bytes arrived")
@@ -324,11 +325,11 @@ func TestTCPWithTheKernel(t *testing.T) {
 	talk := conversation{from: testMAC, to: l.Attrs().HardwareAddr, guest: [4]byte{10, 77, 0, 2}, far: [4]byte{10, 77, 0, 1}, port: 7777, seq: 5000}
 	c.send(t, withChecksum, talk.packet(flagSYN, nil))
 	answer := c.next(t)
-	tcp := answer[netHeaderSize+34:]
+	tcp := answer[netio.HeaderBytes+34:]
 	if tcp[13] != flagSYN|flagACK || be.Uint32(tcp[8:]) != 5001 {
 		t.Fatalf("no SYN-ACK: % x", answer)
 	}
-	if answer[0]&headerNeedsCSUM == 0 {
+	if answer[0]&netio.NeedsChecksum == 0 {
 		t.Error("the kernel has made a checksum that the guest does not need")
 	}
 	talk.seq, talk.ack = 5001, be.Uint32(tcp[4:])+1
@@ -339,7 +340,7 @@ func TestTCPWithTheKernel(t *testing.T) {
 	largest := 0
 	for len(got) < len(downward) {
 		f := c.next(t)
-		ip := f[netHeaderSize+14:]
+		ip := f[netio.HeaderBytes+14:]
 		tcp := ip[20:be.Uint16(ip[2:])]
 		data := tcp[tcp[12]>>4*4:]
 		if len(data) == 0 {
@@ -348,7 +349,7 @@ func TestTCPWithTheKernel(t *testing.T) {
 		if seq := be.Uint32(tcp[4:]); seq != talk.ack {
 			t.Fatalf("sequence number %d, expected %d", seq, talk.ack)
 		}
-		if h := parseHeader(f); len(data) > 1460 && (h.gso != gsoTCPv4 || h.segment > 1460 || h.flags&headerNeedsCSUM == 0) {
+		if h := netio.ParseHeader(f); len(data) > 1460 && (h.GSO != netio.GSOTCPv4 || h.Segment > 1460 || h.Flags&netio.NeedsChecksum == 0) {
 			t.Fatalf("%d bytes in one frame with header %+v", len(data), h)
 		}
 		largest = max(largest, len(data))

@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"golang.org/x/sys/unix"
+	"github.com/pollux-ha/pollux/vmm/netio"
+	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // Inject gives the guest a frame as if it had been received, and says whether there was room for it.
@@ -41,11 +42,11 @@ func (n *Net) Replay(frames [][]byte) {
 
 // pairFor finds the queue pair for a frame that does not come from the tap; false: the guest can't have it.
 func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
-	h, err := checkFrame(frame, 1)
-	if err != nil || h.needs(false)&^n.offloads != 0 {
+	h, err := netio.CheckFrame(frame, 1)
+	if err != nil || needs(h, false)&^n.offloads != 0 {
 		return 0, false
 	}
-	if pair = int(h.buffers); pair >= n.used || !n.queues[2*pair].enabled {
+	if pair = int(h.Buffers); pair >= n.used || !n.queues[2*pair].enabled {
 		pair = 0
 	}
 	return pair, n.queues[2*pair].enabled
@@ -58,7 +59,7 @@ func (n *Net) wantsFrames(i int) bool {
 	}
 	if n.parking {
 		return n.status&(statusDriverOK|statusNeedsReset) == statusDriverOK &&
-			n.parkedFrames < parkedFrames && n.parkedBytes+len(n.rx) <= parkedBytes
+			n.parkedFrames < netio.ParkedFrames && n.parkedBytes+platform.MaxFrameBytes <= netio.ParkedBytes
 	}
 	return n.running() && !n.pairs[i].starved && len(n.pairs[i].parked) == 0
 }
@@ -97,39 +98,16 @@ func (n *Net) setPolling(i int, on bool) (err error) {
 	return err
 }
 
-// readTap reads one frame into the receive buffer; none means that there is none.
-func (n *Net) readTap(i int) (frame []byte, err error) {
-	for {
-		m, err := unix.Read(n.pairs[i].fd, n.rx)
-		switch err {
-		case nil:
-			return n.rx[:m], nil
-		case unix.EINTR:
-		case unix.EAGAIN, unix.EINVAL: // EINVAL: a frame for which the kernel has no header; it is lost
-			return nil, nil
-		default:
-			return nil, fmt.Errorf("read the tap of NIC %d: %w", n.index, err)
-		}
-	}
-}
-
 // take makes a frame from the tap one that the guest may have: its header gets the form that headers have
 // outside of the guest, and the number of the pair. Frames that were on their way when the driver changed
 // its mind about offloads are lost, and so are those of other VLANs. It returns nil for them.
 func (n *Net) take(i int, frame []byte) []byte {
-	if id := n.VLAN(); id != 0 {
-		frame = untag(frame, id)
-	}
-	if len(frame) < netHeaderSize+frameMin {
+	frame, h := n.Admit(i, frame)
+	if frame == nil || needs(h, false)&^n.offloads != 0 {
 		return nil
 	}
-	h := parseHeader(frame)
-	h.buffers = uint16(i)
-	if h.tidy(frame, 1) != nil || h.needs(false)&^n.offloads != 0 {
-		return nil
-	}
-	h.finishChecksum(frame)
-	h.put(frame)
+	h.FinishChecksum(frame)
+	h.Put(frame)
 	return frame
 }
 
@@ -142,11 +120,7 @@ func (n *Net) drainStale() {
 
 func (n *Net) drainTap() {
 	for i := range n.used {
-		for range staleMax {
-			if f, err := n.readTap(i); f == nil || err != nil {
-				break
-			}
-		}
+		n.DrainTap(i)
 	}
 }
 
@@ -162,12 +136,12 @@ func (n *Net) receive(i int) {
 	}
 	p, q := &n.pairs[i], &n.queues[2*i]
 	var err error
-	for range receiveBatch {
+	for range netio.ReceiveBatch {
 		var room bool
 		if room, err = n.buffers(p, q, 0); err != nil || !room {
 			break
 		}
-		frame, rerr := n.readTap(i)
+		frame, rerr := n.ReadTap(p.fd)
 		if rerr != nil {
 			n.fail()
 			break
@@ -219,11 +193,11 @@ func (n *Net) keep(p *netPair, frame []byte, told bool) {
 // park takes frames from the tap for a guest that stands still.
 func (n *Net) park(i int) {
 	p := &n.pairs[i]
-	for range receiveBatch {
+	for range netio.ReceiveBatch {
 		if !n.wantsFrames(i) {
 			break
 		}
-		frame, err := n.readTap(i)
+		frame, err := n.ReadTap(p.fd)
 		if err != nil {
 			n.parking = false // the activation finds it out as well
 			break
@@ -295,13 +269,13 @@ func (n *Net) forgetParked() {
 // agreed to that, into as many as it takes. A frame for which there will never be room is dropped and the
 // buffers kept; later means that it takes more buffers than there are now.
 func (n *Net) deliver(q *queue, frame []byte) (ok, later bool, err error) {
-	h := parseHeader(frame)
+	h := netio.ParseHeader(frame)
 	if n.offloads&netGuestCSUM == 0 {
-		h.flags &^= headerDataValid // section 5.1.6.4.1
+		h.Flags &^= netio.DataValid // section 5.1.6.4.1
 	}
-	h.buffers = 1
-	var head [netHeaderSize]byte
-	h.put(head[:])
+	h.Buffers = 1
+	var head [netio.HeaderBytes]byte
+	h.Put(head[:])
 	n.heads = n.heads[:0]
 	c := &n.chain
 	for done := 0; ; c = &n.more {
@@ -318,13 +292,13 @@ func (n *Net) deliver(q *queue, frame []byte) (ok, later bool, err error) {
 			return false, len(n.heads) > 0, nil
 		}
 		m := int(min(c.writable, uint64(len(frame)-done)))
-		if !n.negotiated(netMrgRXBuf) && m < len(frame) || done == 0 && m < netHeaderSize {
+		if !n.negotiated(netMrgRXBuf) && m < len(frame) || done == 0 && m < netio.HeaderBytes {
 			q.unpopLast(len(n.heads) + 1)
 			return false, false, nil
 		}
 		if done == 0 {
 			n.p.RAM().Scatter(c.in, 0, head[:])
-			n.p.RAM().Scatter(c.in, netHeaderSize, frame[netHeaderSize:m])
+			n.p.RAM().Scatter(c.in, netio.HeaderBytes, frame[netio.HeaderBytes:m])
 		} else {
 			n.p.RAM().Scatter(c.in, 0, frame[done:done+m])
 		}
@@ -334,13 +308,13 @@ func (n *Net) deliver(q *queue, frame []byte) (ok, later bool, err error) {
 		}
 	}
 	if len(n.heads) > 1 {
-		n.p.RAM().Scatter(n.chain.in, netNumBuffers, binary.LittleEndian.AppendUint16(nil, uint16(len(n.heads))))
+		n.p.RAM().Scatter(n.chain.in, netio.BuffersAt, binary.LittleEndian.AppendUint16(nil, uint16(len(n.heads))))
 	}
 	for _, u := range n.heads {
 		if err := q.push(u.head, u.n); err != nil {
 			return false, false, err
 		}
 	}
-	n.received.Add(uint64(len(frame) - netHeaderSize))
+	n.CountReceived(frame)
 	return true, false, nil
 }

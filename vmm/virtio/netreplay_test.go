@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/virtio/virtiotest"
 )
 
@@ -26,7 +27,7 @@ func TestReplay(t *testing.T) {
 		buffer := addRX(d, 1, 2048)[0]
 		q.Kick()
 		r.RunPolls()
-		if used := q.Take(); len(used) != 1 || !bytes.Equal(d.Get(buffer+netHeaderSize, uint64(used[0].Len-netHeaderSize)), frame(i)[netHeaderSize:]) {
+		if used := q.Take(); len(used) != 1 || !bytes.Equal(d.Get(buffer+netio.HeaderBytes, uint64(used[0].Len-netio.HeaderBytes)), frame(i)[netio.HeaderBytes:]) {
 			t.Fatalf("frame %d is missing: used %v", i, used)
 		}
 		r.stay()

@@ -50,7 +50,7 @@ func (n *Net) load(r *codec.Reader, _ []queue) (apply func()) {
 	}
 	return func() {
 		n.linkUp, n.failed = linkUp, failed
-		n.setMAC(mac)
+		n.SetMAC(mac)
 		n.announce, n.used, n.offloads = announce, used, offloads
 		n.parking, n.moved = false, true
 		n.forgetParked()

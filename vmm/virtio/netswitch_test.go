@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 	"github.com/pollux-ha/pollux/vmm/virtio/virtiotest"
 )
@@ -45,20 +46,20 @@ var switchFrames = []struct {
 
 func TestSwitchProtocol(t *testing.T) {
 	for _, c := range switchFrames {
-		if got := switchProtocol(c.frame); got != c.want {
+		if got := netio.SwitchProtocol(c.frame); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
 	whole := ethernet("\x01\x00\x0c\xcc\xcc\xcc", "\x81\x00\x00\x05"+snapCisco+"\x20\x00")
-	for n := frameMin; n < len(whole); n++ {
-		switchProtocol(whole[:n]) // whatever a guest cuts off
+	for n := netio.FrameMin; n < len(whole); n++ {
+		netio.SwitchProtocol(whole[:n]) // whatever a guest cuts off
 	}
 }
 
 // A guest's spanning-tree frame leaves neither the card nor, where another host held it, the host that has taken the guest over.
 func TestFramesForSwitches(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
-		r := newRigWith(t, 1, taptest.New(t, 1), NetConfig{SwitchControl: allowed})
+		r := newRigWith(t, 1, taptest.New(t, 1), netio.Config{SwitchControl: allowed})
 		r.activate(t)
 		q := nic(t, r, 0).Queues[netTX]
 		d := virtiotest.Find(t, r.Machine, r.net.Slot(), freeRAM+0x10000)

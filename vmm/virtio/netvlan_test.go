@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 	"github.com/pollux-ha/pollux/vmm/tap"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
@@ -20,7 +21,7 @@ import (
 const broadcast = "\xff\xff\xff\xff\xff\xff"
 
 func TestAccessPort(t *testing.T) {
-	r := newRigWith(t, 1, taptest.New(t, 1), NetConfig{VLAN: 20})
+	r := newRigWith(t, 1, taptest.New(t, 1), netio.Config{VLAN: 20})
 	const arp, own, other, priority = "\x08\x06", "\x81\x00\x00\x14", "\x81\x00\x00\x1e", "\x81\x00\xa0\x00"
 	for _, c := range []struct{ name, tags, sent, received string }{ // "-": dropped
 		{"untagged", "", own, "-"},
@@ -61,12 +62,6 @@ func TestAccessPort(t *testing.T) {
 			r.net.take(0, bytes.Clone(whole[:n]))
 		}
 	}
-	// An offloaded checksum could overwrite the VLAN ID with one of the guest's choice.
-	frame := taptest.Frame(ethernet(broadcast, priority+arp))
-	(&netHeader{flags: headerNeedsCSUM, csumStart: frameMin}).put(frame)
-	if _, ok := new(tagPrefix).tag(frame, 20); ok {
-		t.Error("a checksum inside the tag is accepted")
-	}
 }
 
 // Offloaded TCP crosses a real bridge between two NICs of one VLAN, whole or segmented by the kernel.
@@ -100,18 +95,18 @@ func TestOffloadsInAVLAN(t *testing.T) {
 			var got []byte
 			for end := time.Now().Add(platformtest.Patience); len(got) < len(data) && time.Now().Before(end); {
 				f := to.next(t)
-				h, ip := parseHeader(f), f[netHeaderSize+frameMin:]
+				h, ip := netio.ParseHeader(f), f[netio.HeaderBytes+netio.FrameMin:]
 				tcp := ip[20:binary.BigEndian.Uint16(ip[2:])]
-				if h.flags&headerNeedsCSUM != 0 && (h.csumStart != 34 || h.length != 54) {
+				if h.Flags&netio.NeedsChecksum != 0 && (h.CsumStart != 34 || h.Length != 54) {
 					t.Fatalf("header %+v", h)
 				}
-				if h.flags&headerNeedsCSUM == 0 && sum(uint32(pseudo(ip, len(tcp))), tcp) != 0xffff {
+				if h.Flags&netio.NeedsChecksum == 0 && sum(uint32(pseudo(ip, len(tcp))), tcp) != 0xffff {
 					t.Fatalf("a wrong checksum: % x", ip[:40])
 				}
-				if whole := len(tcp) > tcpHeaderMin+1400; whole != (name == "whole") {
+				if whole := len(tcp) > netio.TCPHeaderMin+1400; whole != (name == "whole") {
 					t.Fatalf("a segment of %d bytes", len(tcp))
 				}
-				got = append(got, tcp[tcpHeaderMin:]...)
+				got = append(got, tcp[netio.TCPHeaderMin:]...)
 			}
 			if !bytes.Equal(got, data) {
 				t.Error("other bytes arrived")
@@ -120,49 +115,5 @@ func TestOffloadsInAVLAN(t *testing.T) {
 				t.Errorf("the sender's addresses are %v", got)
 			}
 		})
-	}
-}
-
-func TestSourceAddress(t *testing.T) {
-	const mac = "\x52\x54\x00\x01\x02\x04"
-	v4 := func(ttl, source string) string {
-		return "\x08\x00\x45\x00\x00\x14\x00\x00\x00\x00" + ttl + "\x06\x00\x00" + source
-	}
-	v6 := func(source string) string {
-		return "\x86\xdd\x60\x00\x00\x00\x00\x00\x3a\xff" + string(netip.MustParseAddr(source).AsSlice())
-	}
-	arp := func(operation string) string {
-		return "\x08\x06\x00\x01\x08\x00\x06\x04\x00" + operation + mac + "\x0a\x00\x00\x07"
-	}
-	for rest, want := range map[string]string{
-		v4("\x40", "\x0a\x00\x00\x05"): "10.0.0.5", v4("\x80", "\xa9\xfe\x00\x05"): "169.254.0.5",
-		v4("\x3f", "\x08\x08\x08\x08"): "", v4("\x40", "\x00\x00\x00\x00"): "",
-		v6("2001:db8::1"): "2001:db8::1", v6("fe80::1"): "", v6("::"): "",
-		arp("\x01"): "10.0.0.7", arp("\x02"): "",
-	} {
-		frame := ethernet(broadcast, rest)
-		if got := sourceAddress(frame); got.IsValid() != (want != "") || got.IsValid() && got.String() != want {
-			t.Errorf("% x: %v, want %q", rest, got, want)
-		}
-		for n := frameMin; n < len(frame); n++ {
-			sourceAddress(frame[:n]) // must not panic
-		}
-	}
-}
-
-func TestAddressTable(t *testing.T) {
-	var table addressTable
-	now, v6 := time.Now(), netip.MustParseAddr("2001:db8::1")
-	v4 := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, last}) }
-	for i := range byte(200) {
-		table.note(v4(i), now)
-	}
-	table.note(v6, now)
-	if got := table.list(); !slices.Equal(got, []netip.Addr{v4(0), v4(1), v4(2), v4(3), v6}) {
-		t.Errorf("after a flood: %v", got)
-	}
-	table.note(v4(99), now.Add(addressTTL+time.Second))
-	if got := table.list(); !slices.Equal(got, []netip.Addr{v4(99), v6}) {
-		t.Errorf("after a new lease: %v", got)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/vmm/diskio"
+	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
@@ -48,11 +49,11 @@ func newRig(t testing.TB) *rig { t.Helper(); return newRigOf(t, 1) }
 // newRigOf makes a rig whose disk has so many queues.
 func newRigOf(t testing.TB, queues int) *rig {
 	t.Helper()
-	return newRigWith(t, queues, taptest.New(t, 1), NetConfig{})
+	return newRigWith(t, queues, taptest.New(t, 1), netio.Config{})
 }
 
 // newRigWith makes one whose NIC, moreover, is on a tap and has what c says.
-func newRigWith(t testing.TB, queues int, tap *taptest.Tap, c NetConfig) *rig {
+func newRigWith(t testing.TB, queues int, tap *taptest.Tap, c netio.Config) *rig {
 	t.Helper()
 	r := &rig{Machine: platformtest.New(t, ramSize), file: newMemFile(1 << 20)}
 	r.tap, r.wire = tap, tap.Wire(t)
@@ -113,7 +114,7 @@ func (r *rig) activate(t testing.TB) {
 // move restores what r holds into another machine and returns it.
 func (r *rig) move(t testing.TB) *rig {
 	t.Helper()
-	to := newRigWith(t, len(r.blk.queues), taptest.New(t, len(r.tap.Far)), NetConfig{MTU: r.net.mtu, USO: r.net.offered&netHostUSO != 0})
+	to := newRigWith(t, len(r.blk.queues), taptest.New(t, len(r.tap.Far)), netio.Config{MTU: r.net.mtu, USO: r.net.offered&netHostUSO != 0})
 	for range 2 { // a replica restores again and again
 		var state []byte
 		r.Do(func() { state = platform.AppendState(nil, r.devices()); to.CopyRAM(r.Machine) })

@@ -110,6 +110,20 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 	return nil
 }
 
+// CheckEmulation refuses to hot plug a SATA disk or an e1000 NIC into a process that would make it a virtio device.
+func (h *Hosts) CheckEmulation(ctx context.Context, a pact.Assignment) error {
+	for _, p := range a.Parties() {
+		there, err := h.room(ctx, p.Host, a)
+		if err != nil {
+			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
+		}
+		if there.NoEmulation {
+			return fmt.Errorf("%w: %s: the guest's process there runs an earlier version without this device: upgrade it with `pollux guest renew`", refusal.ErrRefused, p.Host)
+		}
+	}
+	return nil
+}
+
 // Waits warns of the hardware that a guest does not have before its next stop.
 func Waits(a pact.Assignment) (warnings []string) {
 	later := a.Plugged()

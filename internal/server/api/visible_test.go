@@ -118,10 +118,11 @@ var seen = map[string]string{
 		pact.CPUSpec: Model Policy
 		pact.DiskCopy: Host
 		pact.DiskSpec: Bus Serial
-		pact.Hardware: Clock DiskBuses
+		pact.Hardware: Clock DiskBuses Firmware
 		pact.Identity: BIOSDate BIOSVendor BIOSVersion BoardAsset BoardManufacturer BoardProduct BoardSerial BoardVersion ChassisAsset ChassisManufacturer ChassisSKU ChassisSerial ChassisVersion Family Manufacturer Product SKU Serial UUID Version
 		pact.LostImage: Host Reason
-		pact.NetSpec: Bridge MAC
+		pact.NetSpec: Bridge MAC Model
+		pact.NICChange: MAC Model
 		pact.Out: By Host Kind Reason
 		pact.Party: Host
 		pact.Spec: Clock Firmware Hosts Initrd Kernel Mode OnPanic OnPoweroff StartAfter

@@ -61,7 +61,7 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 	for i, size := range values(q, "disk", 1) {
 		disks.Inputs = append(disks.Inputs, input{Name: "disk", ID: numbered("disk", i), Label: fmt.Sprintf("Disk %d (GiB)", i), Value: size, Kind: "number"})
 	}
-	disks.Inputs = append(disks.Inputs, input{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "virtio"}, {string(pact.BusNVMe), "NVMe (Windows needs no extra driver)"}}})
+	disks.Inputs = append(disks.Inputs, input{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "virtio"}, {string(pact.BusSATA), "SATA (any system has a driver)"}, {string(pact.BusNVMe), "NVMe (Windows needs no extra driver)"}}})
 	nets := group{Title: "Network", More: "network card", Told: "The guest keeps its addresses after a failover, so both hosts need the network."}
 	macs := values(q, "mac", len(values(q, "net", 1)))
 	vlans := values(q, "vlan", len(macs))
@@ -71,6 +71,7 @@ func newGuest(s *site, q url.Values, wrong faults) *view {
 			vlanInput(i, vlans[i]),
 			input{Name: "mac", ID: numbered("mac", i), Label: "MAC address", Value: macs[i], Help: "Empty: generated"})
 	}
+	nets.Inputs = append(nets.Inputs, input{Name: "model", Label: "NIC model", Value: q.Get("model"), Options: []option{{"", "virtio"}, {string(pact.NICE1000), "Intel e1000 (any system has a driver)"}}})
 	f := sheet{Button: "Create guest", Back: "/guests", Groups: []group{
 		{Inputs: []input{
 			{Name: "name", Label: "Name", Value: q.Get("name"), Must: true, Help: "Lowercase letters, digits and hyphens"},
@@ -190,7 +191,7 @@ func asked(q url.Values) (r console.CreateRequest, rows map[string][]string, wro
 		wrong.add(numbered("mac", i), err)
 		vlan, err := parseVLAN(vlans[i])
 		wrong.add(numbered("vlan", i), err)
-		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: address, VLAN: vlan}), append(rows["network card"], numbered("net", i))
+		s.Nets, rows["network card"] = append(s.Nets, pact.NetSpec{Bridge: net, MAC: address, VLAN: vlan, Model: pact.NICModel(q.Get("model"))}), append(rows["network card"], numbered("net", i))
 	}
 	s.Hosts = []string{text("host")}
 	switch other := text("copy"); {

@@ -162,9 +162,18 @@ var orders = []order[*console.Guest]{
 		})},
 	{ID: "disk-bus", Group: hardwareGroup, Title: "Disk bus", Notice: "Applies to all disks of %[1]s after its next stop. The guest needs the matching driver to boot. In RHEL 9, first remove /etc/lvm/devices/system.devices.",
 		fits:   func(g *console.Guest) bool { return len(g.Spec.Disks) > 0 },
-		Fields: []guestField{{Name: "bus", Label: "Bus", Choices: []string{string(pact.BusVirtio), string(pact.BusNVMe)}, Now: diskBus}},
+		Fields: []guestField{{Name: "bus", Label: "Bus", Choices: []string{string(pact.BusVirtio), string(pact.BusSATA), string(pact.BusNVMe)}, Now: diskBus}},
 		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) console.SetHardwareRequest {
 			return console.SetHardwareRequest{Hardware: pact.Hardware{DiskBuses: slices.Repeat([]pact.Bus{pact.Bus(q.Get("bus"))}, len(g.Spec.Disks))}}
+		})},
+	{ID: "nic-model", Group: hardwareGroup, Title: "NIC model", Notice: "Applies to all NICs of %[1]s after its next stop. Windows treats them as new NICs, without their static addresses.",
+		fits:   func(g *console.Guest) bool { return len(g.Spec.Nets) > 0 },
+		Fields: []guestField{{Name: "model", Label: "Model", Choices: []string{string(pact.NICVirtio), string(pact.NICE1000)}, Now: nicModel}},
+		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) (r console.SetHardwareRequest) {
+			for i := range g.Spec.Nets {
+				r.NICs = append(r.NICs, pact.NICChange{Card: i, Model: pact.NICModel(q.Get("model"))})
+			}
+			return r
 		})},
 	{ID: "cdrom", Group: hardwareGroup, Title: "CD-ROM", Notice: "Changes the ISO image in the CD-ROM drive of %[1]s. A drive can only be added while the guest is stopped.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Drive || stopped(g) },
@@ -237,10 +246,18 @@ func bridges(g *console.Guest) string {
 
 // diskBus is that of a guest's first disk.
 func diskBus(g *console.Guest) string {
-	if disks := g.Assignment.Next().Disks; len(disks) > 0 && disks[0].Bus == pact.BusNVMe {
-		return string(pact.BusNVMe)
+	if disks := g.Assignment.Next().Disks; len(disks) > 0 && disks[0].Bus != "" {
+		return string(disks[0].Bus)
 	}
 	return string(pact.BusVirtio)
+}
+
+// nicModel is that of a guest's first NIC.
+func nicModel(g *console.Guest) string {
+	if nets := g.Assignment.Next().Nets; len(nets) > 0 && nets[0].Model != "" {
+		return string(nets[0].Model)
+	}
+	return string(pact.NICVirtio)
 }
 
 // hardware is what a guest is to have.

@@ -22,7 +22,7 @@ func parseVLAN(text string) (int, error) {
 // setNetworks reads the list of networks in the hardware form. It shows each NIC's VLAN, so a bridge without one removes the VLAN.
 func setNetworks(g *console.Guest, q *formValues, h *pact.Hardware) {
 	for i, network := range q.list("bridges") {
-		n := pact.NetSpec{MAC: mac.New().String()}
+		n := pact.NetSpec{MAC: mac.New().String(), Model: pact.NICModel(nicModel(g)).Short()}
 		if err := n.MoveTo(network); err != nil {
 			q.reject("%s", err.Error())
 		}

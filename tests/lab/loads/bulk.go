@@ -18,7 +18,7 @@ const BulkDiskMiB = 64
 // line when the job is ready, waits for a line, sends another empty line when the job is done, and then fio's output.
 const BulkScript = `iperf3 --server --interval 0 >/dev/null &
 nc -ll -p ` + fioPort + ` -e sh -c 'read -r options || exit; exec 3>&1
-echo "$(fio $options --exec_prerun="echo >&3; read go" --exec_postrun="echo >&3; true" 2>&1)"'`
+echo "$(fio $options --filename=$(echo /dev/?da) --exec_prerun="echo >&3; read go" --exec_postrun="echo >&3; true" 2>&1)"'`
 
 const (
 	fioPort = "5202"
@@ -134,7 +134,7 @@ func (b bulk) fio(ctx context.Context, job fioJob, sizeMiB int) (Result, error) 
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	// refill_buffers and randrepeat=0 give each write new random data, also from one run to the next.
-	if _, err := fmt.Fprintf(c, "--output-format=json --max-jobs=2 --name=bulk --filename=/dev/vda --thread --direct=1 --ioengine=libaio "+
+	if _, err := fmt.Fprintf(c, "--output-format=json --max-jobs=2 --name=bulk --thread --direct=1 --ioengine=libaio "+
 		"--refill_buffers --randrepeat=0 --norandommap --gtod_reduce=1 --end_fsync=1 --rw=%s --bs=%dk --iodepth=%d --io_size=%dm\n",
 		job.rw, job.blockKiB, job.depth, sizeMiB); err != nil {
 		return Result{}, err

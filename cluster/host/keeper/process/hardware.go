@@ -15,12 +15,12 @@ func (p *Process) Suits(s pact.Spec) bool {
 	_, status, _ := p.Said()
 	retags := p.Follows(link.OrderVLANs) && status.Role != link.RoleWaiting // an idle process is replaced, so that the guest never starts in its former VLAN
 	return has.MemoryBytes == 0 || has.MemoryBytes == s.MemoryBytes && has.CPUs == s.CPUs && has.Clock == s.Clock && has.Identity == s.Identity &&
-		has.CDROM.Empty() == s.CDROM.Empty() && has.Trust == s.Trust && has.Screen == s.Screen &&
+		has.CDROM.Empty() == s.CDROM.Empty() && has.Trust == s.Trust && has.Screen == s.Screen && has.SameBoot(s) &&
 		slices.EqualFunc(has.Nets, s.Nets, func(a, b pact.NetSpec) bool {
-			return a.MAC == b.MAC && a.Place == b.Place && (a.VLAN == b.VLAN || retags)
+			return a.MAC == b.MAC && a.Model == b.Model && a.Place == b.Place && (a.VLAN == b.VLAN || retags)
 		}) &&
 		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool {
-			return a.Place == b.Place && a.Bus == b.Bus && (a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes)
+			return a.Place == b.Place && a.Bus == b.Bus && a.PhysicalBlock == b.PhysicalBlock && (a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes)
 		})
 }
 

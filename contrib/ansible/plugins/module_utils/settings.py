@@ -105,7 +105,7 @@ def merged(has, wanted):
 
 
 def disk_spec(disk):
-    return given(dict(size_bytes=to_bytes(disk["size"]), serial=disk.get("serial"), bus="nvme" if disk.get("bus") == "nvme" else None))
+    return given(dict(size_bytes=to_bytes(disk["size"]), serial=disk.get("serial"), bus=None if disk.get("bus") == "virtio" else disk.get("bus")))
 
 
 def card_spec(card):

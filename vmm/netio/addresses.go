@@ -1,4 +1,4 @@
-package virtio
+package netio
 
 import (
 	"bytes"
@@ -33,7 +33,7 @@ type addressEntry struct {
 // recognized by their decremented hop limit.
 func sourceAddress(p []byte) (addr netip.Addr) {
 	initial := func(hops byte) bool { return hops == 64 || hops == 128 || hops == 255 }
-	switch ether, b := binary.BigEndian.Uint16(p[etherTypeAt:]), p[frameMin:]; {
+	switch ether, b := binary.BigEndian.Uint16(p[etherTypeAt:]), p[FrameMin:]; {
 	case ether == etherARP && len(b) >= 28 && string(b[2:6]) == "\x08\x00\x06\x04":
 		// Proxy ARP replies name others' addresses.
 		if request := b[7] == 1; request && bytes.Equal(b[8:14], p[6:12]) {
@@ -88,8 +88,8 @@ func (t *addressTable) list() (all []netip.Addr) {
 }
 
 // learnAddress looks at a checked frame that is leaving. Frames that the guest bridges for others have another source MAC address.
-func (n *Net) learnAddress(frame []byte) {
-	p := frame[netHeaderSize:]
+func (n *Port) learnAddress(frame []byte) {
+	p := frame[HeaderBytes:]
 	if binary.LittleEndian.Uint64(p[6:])&(1<<48-1) != n.mac.Load() {
 		return
 	}
@@ -99,4 +99,7 @@ func (n *Net) learnAddress(frame []byte) {
 }
 
 // Addresses are the IP addresses that the guest uses on this NIC, IPv4 first. It may be called from any goroutine.
-func (n *Net) Addresses() []netip.Addr { return n.addresses.list() }
+func (n *Port) Addresses() []netip.Addr { return n.addresses.list() }
+
+// ForgetAddresses empties Addresses.
+func (n *Port) ForgetAddresses() { n.addresses.forget() }

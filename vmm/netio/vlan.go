@@ -1,4 +1,4 @@
-package virtio
+package netio
 
 import (
 	"encoding/binary"
@@ -24,46 +24,46 @@ func isTag(ether uint16) bool {
 // singleTag returns the control information of an Ethernet frame that has exactly one tag, of 802.1Q.
 func singleTag(p []byte) (tci uint16, ok bool) {
 	be := binary.BigEndian
-	if len(p) < frameMin+tagSize || be.Uint16(p[etherTypeAt:]) != etherVLAN || isTag(be.Uint16(p[etherTypeAt+tagSize:])) {
+	if len(p) < FrameMin+tagSize || be.Uint16(p[etherTypeAt:]) != etherVLAN || isTag(be.Uint16(p[etherTypeAt+tagSize:])) {
 		return 0, false
 	}
 	return be.Uint16(p[etherTypeAt+2:]), true
 }
 
 // SetVLAN puts the NIC into a VLAN; with 0 frames pass unchanged. It may be called from any goroutine.
-func (n *Net) SetVLAN(id uint16) {
+func (n *Port) SetVLAN(id uint16) {
 	if n.vlan.Swap(uint32(id)) != uint32(id) {
 		n.addresses.forget()
 	}
 }
 
 // VLAN is the NIC's VLAN, or 0. It may be called from any goroutine.
-func (n *Net) VLAN() uint16 { return uint16(n.vlan.Load()) }
+func (n *Port) VLAN() uint16 { return uint16(n.vlan.Load()) }
 
 // tagPrefix is the tagged replacement for the start of a frame: virtio header, addresses and tag.
-type tagPrefix [netHeaderSize + etherTypeAt + tagSize]byte
+type tagPrefix [HeaderBytes + etherTypeAt + tagSize]byte
 
 // tag fills in the prefix for a checked frame, and returns the rest of the frame. The frame is not modified, since it may be sent again. A priority
 // tag (VLAN ID 0) keeps its priority and gets the ID. Frames with any other tag are refused.
 func (t *tagPrefix) tag(frame []byte, id uint16) (rest []byte, ok bool) {
-	const at = netHeaderSize + etherTypeAt
-	be, h := binary.BigEndian, parseHeader(frame)
+	const at = HeaderBytes + etherTypeAt
+	be, h := binary.BigEndian, ParseHeader(frame)
 	copy(t[:], frame[:at])
 	if rest = frame[at:]; isTag(be.Uint16(rest)) {
-		tci, single := singleTag(frame[netHeaderSize:])
+		tci, single := singleTag(frame[HeaderBytes:])
 		// The kernel would write an offloaded checksum over the tag.
-		if !single || tci&vlanIDMask != 0 || h.flags&headerNeedsCSUM != 0 && h.csumStart < frameMin+tagSize {
+		if !single || tci&vlanIDMask != 0 || h.Flags&NeedsChecksum != 0 && h.CsumStart < FrameMin+tagSize {
 			return nil, false
 		}
 		id, rest = id|tci, rest[tagSize:]
-	} else if h.flags&headerNeedsCSUM != 0 {
-		if h.csumStart += tagSize; h.csumStart < tagSize {
+	} else if h.Flags&NeedsChecksum != 0 {
+		if h.CsumStart += tagSize; h.CsumStart < tagSize {
 			return nil, false
 		}
-		if h.length != 0 {
-			h.length += tagSize
+		if h.Length != 0 {
+			h.Length += tagSize
 		}
-		h.put(t[:])
+		h.Put(t[:])
 	}
 	be.PutUint16(t[at:], etherVLAN)
 	be.PutUint16(t[at+2:], id)
@@ -72,27 +72,27 @@ func (t *tagPrefix) tag(frame []byte, id uint16) (rest []byte, ok bool) {
 
 // untag removes the tag from a frame of the VLAN, in place. It returns nil for untagged frames, other VLANs and stacked tags.
 func untag(frame []byte, id uint16) []byte {
-	if len(frame) < netHeaderSize {
+	if len(frame) < HeaderBytes {
 		return nil
 	}
-	if tci, single := singleTag(frame[netHeaderSize:]); !single || tci&vlanIDMask != id {
+	if tci, single := singleTag(frame[HeaderBytes:]); !single || tci&vlanIDMask != id {
 		return nil
 	}
-	h := parseHeader(frame)
-	if h.flags&headerNeedsCSUM != 0 {
-		if h.csumStart < frameMin+tagSize {
+	h := ParseHeader(frame)
+	if h.Flags&NeedsChecksum != 0 {
+		if h.CsumStart < FrameMin+tagSize {
 			return nil
 		}
-		h.csumStart -= tagSize
+		h.CsumStart -= tagSize
 	}
-	copy(frame[netHeaderSize+tagSize:], frame[netHeaderSize:netHeaderSize+etherTypeAt])
+	copy(frame[HeaderBytes+tagSize:], frame[HeaderBytes:HeaderBytes+etherTypeAt])
 	frame = frame[tagSize:]
-	h.put(frame)
+	h.Put(frame)
 	return frame
 }
 
 // writeFrame writes a checked frame to a queue of the tap, tagged if the NIC has a VLAN.
-func (n *Net) writeFrame(fd int, frame []byte) (err error) {
+func (n *Port) writeFrame(fd int, frame []byte) (err error) {
 	id := n.VLAN()
 	if id == 0 {
 		_, err = unix.Write(fd, frame)

@@ -1,4 +1,4 @@
-package virtio
+package netio
 
 import (
 	"bytes"
@@ -19,8 +19,8 @@ const (
 	etherLengthMax  = 1500   // up to there it is the length of an LLC frame
 )
 
-// switchProtocol names the protocol if an Ethernet frame is one that a switch acts upon; "": it is not.
-func switchProtocol(p []byte) string {
+// SwitchProtocol names the protocol if an Ethernet frame is one that a switch acts upon; "": it is not.
+func SwitchProtocol(p []byte) string {
 	ether, payload := payloadOf(p)
 	switch ether {
 	case etherMACControl:
@@ -54,7 +54,7 @@ func switchProtocol(p []byte) string {
 
 // payloadOf is what an Ethernet frame carries inside of its VLAN tags. A frame that ends before that has type 0.
 func payloadOf(p []byte) (ether uint16, payload []byte) {
-	at := frameMin
+	at := FrameMin
 	for {
 		if at > len(p) {
 			return 0, nil
@@ -68,14 +68,14 @@ func payloadOf(p []byte) (ether uint16, payload []byte) {
 }
 
 // SetSwitchControl says whether frames for switches may leave the card. It may be called from any goroutine.
-func (n *Net) SetSwitchControl(allowed bool) { n.switchControl.Store(allowed) }
+func (n *Port) SetSwitchControl(allowed bool) { n.switchControl.Store(allowed) }
 
 // refuses says whether a frame, header first, may not leave the card, and counts it then.
-func (n *Net) refuses(frame []byte) bool {
+func (n *Port) refuses(frame []byte) bool {
 	if n.switchControl.Load() {
 		return false
 	}
-	protocol := switchProtocol(frame[netHeaderSize:])
+	protocol := SwitchProtocol(frame[HeaderBytes:])
 	if protocol == "" {
 		return false
 	}
@@ -85,7 +85,7 @@ func (n *Net) refuses(frame []byte) bool {
 }
 
 // Refused is how many frames for switches the card has dropped, and the protocol of the last one. It may be called from any goroutine.
-func (n *Net) Refused() (frames uint64, protocol string) {
+func (n *Port) Refused() (frames uint64, protocol string) {
 	frames = n.refused.Load()
 	if last := n.refusedLast.Load(); last != nil {
 		protocol = *last

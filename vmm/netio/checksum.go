@@ -1,4 +1,4 @@
-package virtio
+package netio
 
 import "encoding/binary"
 
@@ -14,24 +14,33 @@ const (
 	portDHCPv6Server = 547
 )
 
-// finishChecksum makes the checksum of a frame from the tap, if it lacks one that a reader of raw frames looks at. h is the frame's
+// FinishChecksum makes the checksum of a frame from the tap, if it lacks one that a reader of raw frames looks at. h is the frame's
 // header, tidied.
-func (h *netHeader) finishChecksum(frame []byte) {
-	if h.flags&headerNeedsCSUM == 0 || h.csumOffset != udpChecksum || h.gso != gsoNone {
+func (h *Header) FinishChecksum(frame []byte) {
+	if h.Flags&NeedsChecksum == 0 || h.CsumOffset != UDPChecksum || h.GSO != GSONone {
 		return
 	}
-	p := frame[netHeaderSize+int(h.csumStart):]
+	p := frame[HeaderBytes+int(h.CsumStart):]
 	switch binary.BigEndian.Uint16(p[2:]) { // to which port
 	case portDHCPClient, portDHCPServer, portDHCPv6Client, portDHCPv6Server:
 	default:
 		return
 	}
-	sum := ^onesSum(p) // the field holds the pseudo header's part
-	if sum == 0 {
+	InsertChecksum(p, 0, UDPChecksum)
+	h.Flags, h.CsumStart, h.CsumOffset = DataValid, 0, 0
+}
+
+// InsertChecksum sums p from start on, and stores the checksum in the field at the given offset, which holds the pseudo header's part until
+// then. It does nothing if either lies outside of p.
+func InsertChecksum(p []byte, start, field int) {
+	if start > len(p) || field+2 > len(p) {
+		return
+	}
+	sum := ^onesSum(p[start:])
+	if sum == 0 && field-start == UDPChecksum {
 		sum = 0xffff // RFC 768: 0 would mean that there is none
 	}
-	binary.BigEndian.PutUint16(p[udpChecksum:], sum)
-	h.flags, h.csumStart, h.csumOffset = headerDataValid, 0, 0
+	binary.BigEndian.PutUint16(p[field:], sum)
 }
 
 // onesSum is the ones' complement sum of 16-bit words (RFC 1071).

@@ -1,0 +1,149 @@
+package netio
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// Header is struct virtio_net_hdr (section 5.1.6), as a driver or a tap puts it before a frame.
+type Header struct {
+	Flags, GSO                                      uint8
+	Length, Segment, CsumStart, CsumOffset, Buffers uint16
+}
+
+const (
+	NeedsChecksum = 1 // VIRTIO_NET_HDR_F_NEEDS_CSUM: from CsumStart on it is to be made
+	DataValid     = 2 // VIRTIO_NET_HDR_F_DATA_VALID: it has been checked
+
+	GSONone  = 0
+	GSOTCPv4 = 1
+	GSOUDP   = 3 // fragments
+	GSOTCPv6 = 4
+	GSOUDPL4 = 5    // datagrams
+	GSOECN   = 0x80 // with a TCP type: the first segment has CWR
+
+	TCPHeaderMin, TCPChecksum = 20, 16
+	UDPHeader, UDPChecksum    = 8, 6
+
+	// SegmentMin is less than any TCP sends in a segment (Linux: 48 bytes with options, of which 40 can be
+	// those). A frame of 64 KiB in segments of one byte would cost the host a segment's work for each. What has
+	// come from the wire may have been put together from smaller ones.
+	SegmentMin  = 8
+	datagramMax = 128 // Linux: UDP_MAX_SEGMENTS
+	byFragments = 0xffff
+
+	etherIPv4 = 0x0800
+	etherIPv6 = 0x86dd
+)
+
+// errHeader says that a frame's header makes no sense with its frame.
+var errHeader = errors.New("the frame's header is malformed")
+
+// ParseHeader reads the header of a frame that is long enough to have one.
+func ParseHeader(frame []byte) Header {
+	le := binary.LittleEndian
+	return Header{
+		Flags: frame[0], GSO: frame[1], Length: le.Uint16(frame[2:]), Segment: le.Uint16(frame[4:]),
+		CsumStart: le.Uint16(frame[6:]), CsumOffset: le.Uint16(frame[8:]), Buffers: le.Uint16(frame[BuffersAt:]),
+	}
+}
+
+// Put writes the header before the frame.
+func (h *Header) Put(frame []byte) {
+	le := binary.LittleEndian
+	frame[0], frame[1] = h.Flags, h.GSO
+	le.PutUint16(frame[2:], h.Length)
+	le.PutUint16(frame[4:], h.Segment)
+	le.PutUint16(frame[6:], h.CsumStart)
+	le.PutUint16(frame[8:], h.CsumOffset)
+	le.PutUint16(frame[BuffersAt:], h.Buffers)
+}
+
+// CheckFrame says whether a frame, header first, is one that a tap may be given; least is how long the segments are that TCP
+// data may come in.
+func CheckFrame(frame []byte, least int) (Header, error) {
+	if len(frame) < HeaderBytes+FrameMin || len(frame) > platform.MaxFrameBytes {
+		return Header{}, fmt.Errorf("%d bytes: %w", len(frame), errHeader)
+	}
+	h := ParseHeader(frame)
+	tidied := h
+	if err := tidied.Tidy(frame, least); err != nil {
+		return h, err
+	}
+	if tidied != h {
+		return h, fmt.Errorf("header %+v: %w", h, errHeader)
+	}
+	return h, nil
+}
+
+// Tidy checks the header against its frame and brings it into the one form that frames outside of the
+// guest have: fields that mean nothing are 0, the length of the headers, which is a hint of whoever made
+// it, is the right one. What passes is what the kernel's virtio_net_hdr_to_skb takes.
+func (h *Header) Tidy(frame []byte, least int) error {
+	p := frame[HeaderBytes:]
+	h.Length = 0
+	h.Flags &= NeedsChecksum | DataValid
+	if h.Flags&NeedsChecksum == 0 {
+		h.CsumStart, h.CsumOffset = 0, 0
+		if h.GSO != GSONone {
+			return fmt.Errorf("segments of kind %#x without a checksum: %w", h.GSO, errHeader)
+		}
+	} else if end := int(h.CsumStart) + int(h.CsumOffset) + 2; h.CsumStart < FrameMin || end > len(p) {
+		return fmt.Errorf("a checksum from %d on, at %d, in %d bytes: %w", h.CsumStart, h.CsumOffset, len(p), errHeader)
+	}
+	if h.GSO == GSONone {
+		h.Segment = 0
+		return nil
+	}
+	return h.tidySegments(p, least)
+}
+
+func (h *Header) tidySegments(p []byte, least int) error {
+	start := int(h.CsumStart)
+	transport, offset := UDPHeader, UDPChecksum
+	version := 4
+	switch h.GSO {
+	case GSOTCPv6, GSOTCPv6 | GSOECN:
+		version = 6
+		fallthrough
+	case GSOTCPv4, GSOTCPv4 | GSOECN:
+		transport, offset = TCPHeaderMin, TCPChecksum
+		if start+TCPHeaderMin <= len(p) {
+			transport = max(transport, int(p[start+12]>>4)*4)
+		}
+	case GSOUDP:
+		version = 0 // either
+	case GSOUDPL4:
+		version, least = 0, 1
+	default:
+		return fmt.Errorf("segments of kind %#x: %w", h.GSO, errHeader)
+	}
+	if int(h.CsumOffset) != offset || start+transport > len(p) {
+		return fmt.Errorf("segments of kind %#x with a checksum from %d on, at %d, in %d bytes: %w", h.GSO, start, h.CsumOffset, len(p), errHeader)
+	}
+	if int(h.Segment) < least || h.Segment == byFragments || h.GSO == GSOUDPL4 && len(p)-start-transport > int(h.Segment)*datagramMax {
+		return fmt.Errorf("segments of %d bytes, of %d: %w", h.Segment, len(p), errHeader)
+	}
+	if !carries(p, start, version) {
+		return fmt.Errorf("segments of kind %#x in no such packet: %w", h.GSO, errHeader)
+	}
+	h.Length = uint16(start + transport)
+	return nil
+}
+
+// carries says whether an Ethernet frame can be an IP packet of the version, 0 for either, whose
+// transport header begins at start. What is inside of other protocols (PPPoE, for example) is not known.
+func carries(p []byte, start, version int) bool {
+	ether, payload := payloadOf(p)
+	at := len(p) - len(payload)
+	switch ether {
+	case etherIPv4:
+		return version != 6 && start >= at+20
+	case etherIPv6:
+		return version != 4 && start >= at+40
+	}
+	return payload != nil // it ends in its VLAN tags
+}
