@@ -55,7 +55,7 @@ func TestMachineWithNVMeAndSATA(t *testing.T) {
 		t.Errorf("the slots have %#x", got)
 	}
 	const order = "/pci@i0cf8/storage@1\n/pci@i0cf8/storage@2\n/pci@i0cf8/storage@1d\n/pci@i0cf8/storage@1e\n/pci@i0cf8/storage@7\x00"
-	if got := string(firmware.BootOrder(other.bootOrder).Data()); got != order {
+	if got := string(firmware.BootOrder(other.bootOrder, false).Data()); got != order {
 		t.Errorf("firmware is told %q", got)
 	}
 	cfg.Drive = &DriveConfig{}
