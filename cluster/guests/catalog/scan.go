@@ -25,15 +25,18 @@ const (
 	// pollInterval is how often a host looks for work, and scanInterval how often it scans directories that it has not changed.
 	pollInterval = 5 * time.Second
 	scanInterval = 10 * time.Minute
+	// scanTurn is how long a guest's scan delays the next one, which may be on another file server.
+	scanTurn = 2 * time.Second
 	// stallTimeout is how long a file system may make no progress.
 	stallTimeout = time.Minute
 )
 
 // Run keeps this host's points listed and verified until ctx ends.
 func (c *Catalog) Run(ctx context.Context) {
-	var verifier sync.WaitGroup
-	defer verifier.Wait()
-	verifier.Go(func() { c.verifyLoop(ctx) })
+	var scanning sync.Map // names of guests
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { c.verifyLoop(ctx) })
 	type scan struct {
 		time  time.Time
 		state string
@@ -51,8 +54,18 @@ func (c *Catalog) Run(ctx context.Context) {
 				next[guest] = was
 				continue
 			}
+			if _, busy := scanning.LoadOrStore(guest, nil); busy {
+				c.markStale(guest, extra...)
+				continue
+			}
 			next[guest] = scan{time.Now(), state}
-			c.retryOn(c.sync(ctx, guest, false, func() []Location { return c.locations(guest, extra) }), guest, extra...)
+			turn, done := context.WithTimeout(ctx, scanTurn)
+			workers.Go(func() {
+				defer done()
+				defer scanning.Delete(guest)
+				c.retryOn(c.sync(ctx, guest, false, func() []Location { return c.locations(guest, extra) }), guest, extra...)
+			})
+			<-turn.Done()
 		}
 		last = next
 	}
