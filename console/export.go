@@ -16,7 +16,7 @@ const ExportDisksHeader = "Pollux-Disks"
 // ExportRequest asks for one moment of a protected guest's disks: POST /api/v1/guests/{name}/export, at the Unix socket of the host with its replica.
 // The answer is 101, and from then on the connection speaks an internal protocol, for `pollux guest export`.
 type ExportRequest struct {
-	// RoomBytes is how much the guest may overwrite meanwhile, and TimeoutSeconds when the export ends at the latest; 0: the defaults.
+	// RoomBytes is how much overwritten data is kept in memory, and TimeoutSeconds when the export ends at the latest; 0: the defaults.
 	RoomBytes      int64  `json:"room_bytes,omitempty"`
 	TimeoutSeconds int64  `json:"timeout_seconds,omitempty"`
 	Operator       string `json:"operator,omitempty"`

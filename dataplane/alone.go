@@ -83,7 +83,7 @@ func (p *process) forkAlone(ctx context.Context, o *fork.Origin, c *fork.Copy) (
 		if err != nil {
 			return err
 		}
-		p.store.FreezeNow(o.KeepBlocks)
+		o.View.BeginNow()
 		o.Begin(fork.Moment{State: state, Arrived: began}, func() error { return nil })
 		pause = fencing.Boot() - began
 		return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
 // The guest is idle, and has never been backed up.
@@ -21,7 +22,7 @@ func TestRottenBlocksAreRepairedOnBothHosts(t *testing.T) {
 		if _, err := m.p.store.RefreshTracking(t.Context(), time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := disk.File.WriteAt([]byte("rotten"), at+int64(i)<<16); err != nil {
+		if _, err := storetest.Untracked(disk.Name()).WriteAt([]byte("rotten"), at+int64(i)<<16); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
 // TestDisksOfAPair: what can't be read on the primary comes from the replica; what silently changes on the replica is found
@@ -54,7 +55,7 @@ func TestDisksOfAPair(t *testing.T) {
 	if _, err := b.p.store.RefreshTracking(t.Context(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := there.File.WriteAt([]byte("rotten"), at+100_000); err != nil {
+	if _, err := storetest.Untracked(there.Name()).WriteAt([]byte("rotten"), at+100_000); err != nil {
 		t.Fatal(err)
 	}
 	found := false

@@ -44,7 +44,7 @@ func (e *exports) stop(why string) {
 func (e *exports) tell(s *link.Status) {
 	if x := e.underWay(); x != nil {
 		now := x.told
-		now.KeptBytes = now.RoomBytes - x.Room()
+		now.KeptBytes = x.View.KeptBytes()
 		s.Export = &now
 	}
 }
@@ -59,12 +59,8 @@ func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)
 	now, noMemory := time.Now().UTC(), io.NewSectionReader(nil, 0, 0)
-	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store.Readers(), limits.RoomBytes), link.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
-	var disks []fork.Tracked
-	for _, d := range p.store.Disks() {
-		disks = append(disks, d)
-	}
-	x.Track(disks, p.store.Record().Sync)
+	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store, limits.RoomBytes), link.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
+	x.Track()
 	if side := p.roles.Side(); side.Forked() {
 		x.Drop(errForked)
 	} else {
@@ -75,7 +71,7 @@ func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
 	p.watchers.Go(func() {
 		defer cancel()
 		why := x.Serve()
-		p.events.Note(audit.GuestExport, map[string]any{"reason": why.Error(), "seconds": time.Since(now).Seconds(), "kept_bytes": limits.RoomBytes - x.Room()})
+		p.events.Note(audit.GuestExport, map[string]any{"reason": why.Error(), "seconds": time.Since(now).Seconds(), "kept_bytes": x.View.KeptBytes()})
 		p.change("")
 	})
 }

@@ -24,7 +24,7 @@ func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)
 	ram := p.machine.RAM()
-	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store.Readers(), limits.RoomBytes)
+	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store, limits.RoomBytes)
 	if limits.Compare > 0 {
 		o.Follow()
 	}

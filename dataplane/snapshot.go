@@ -101,13 +101,13 @@ func (s *snapshot) Freeze() (err error) {
 func (s *snapshot) serve(memory *io.SectionReader) {
 	var there net.Conn
 	s.conn, there = net.Pipe()
-	s.origin, s.served = fork.NewOrigin(s.ctx, there, memory, s.p.store.Readers(), s.room), make(chan error, 1)
+	s.origin, s.served = fork.NewOrigin(s.ctx, there, memory, s.p.store, s.room), make(chan error, 1)
 	go func() { s.served <- s.origin.Serve() }()
 }
 
 // Thaw tells the memory, and ends the fork.
 func (s *snapshot) Thaw() error {
-	s.origin.ForgetDisks()
+	s.origin.View.Close()
 	err := suspend.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
 		s.tell(int64(bytes), int64(s.header.MemoryBytes))
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
 // A primary whose disk can't be read gets the range as of the newest epoch, though its writes may still be in the journal.
@@ -84,7 +85,7 @@ func TestDiskScrubFindsAChange(t *testing.T) {
 	if _, failed := r.store.RefreshTracking(t.Context(), time.Now()); err != nil || failed != nil {
 		t.Fatal(err, failed)
 	}
-	if _, err := r.store.Disks()[0].File.WriteAt([]byte{1}, rotten); err != nil {
+	if _, err := storetest.Untracked(r.store.Disks()[0].Name()).WriteAt([]byte{1}, rotten); err != nil {
 		t.Fatal(err)
 	}
 	sums(49) // of an epoch that is over

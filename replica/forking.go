@@ -69,7 +69,7 @@ func (x *session) beginFork(o *fork.Origin) {
 		s.fork.CompareAndSwap(o, nil)
 	case !o.Begun() && s.runs.Has() && x.declineRun(i.Epoch): // the primary sends another epoch
 	case !o.Begun() && x.whole && len(i.lost) == 0:
-		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, s.cfg.Disks.Freeze(o.KeepBlocks))
+		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, o.View.Begin())
 		x.beginTraffic(o.Traffic())
 	}
 }

@@ -80,7 +80,7 @@ func (r *forkRig) step() {
 // order orders a fork, and returns its end of the connection. over gets why it has ended.
 func (r *forkRig) order(room int64) (conn net.Conn, o *fork.Origin, over <-chan error) {
 	here, there := net.Pipe()
-	o = fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store.Readers(), room)
+	o = fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, room)
 	r.side.Fork(o)
 	why := make(chan error, 1)
 	var served sync.WaitGroup

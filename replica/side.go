@@ -32,7 +32,6 @@ type Disks interface {
 	Look(disk int, offset int64, n int) (wait func() ([]byte, error))
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
 	Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
-	Freeze(keep func(disk int, offset, n int64) bool) (wait func() error)
 	Connect(send func(checkpoint.Message), closed <-chan struct{})
 	Receive(checkpoint.Message)
 	Base() checkpoint.BaseID

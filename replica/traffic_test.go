@@ -19,7 +19,7 @@ import (
 func (r *forkRig) follow() (open func() func() (fork.Passage, error)) {
 	expectApplied(r)
 	here, there := net.Pipe()
-	o := fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store.Readers(), 64<<20)
+	o := fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, 64<<20)
 	o.Follow()
 	r.side.Fork(o)
 	var served sync.WaitGroup

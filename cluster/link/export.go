@@ -18,7 +18,7 @@ var ErrExported = errors.New("the guest's disks are being exported, and its repl
 type Export struct {
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"` // when it ends at the latest
-	// KeptBytes are what the guest has overwritten since. The export ends when they are more than RoomBytes.
+	// KeptBytes are what the guest has overwritten since. Beyond RoomBytes they spill from memory to a file.
 	KeptBytes int64 `json:"kept_bytes"`
 	RoomBytes int64 `json:"room_bytes"`
 }

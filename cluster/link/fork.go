@@ -21,7 +21,7 @@ const ForkSocket = 3
 
 // ForkLimits bound what a fork takes.
 type ForkLimits struct {
-	// RoomBytes is how much the replica keeps for it, and also how much it may write to its own disks.
+	// RoomBytes is how much the replica keeps for it in memory, and also how much it may write to its own disks.
 	RoomBytes int64         `json:"room_bytes"`
 	Time      time.Duration `json:"time_ns"`
 	// Compare is for how long the fork gets the frames that the guest gets, and their answers are compared. Such a fork has no network. 0: it does not.

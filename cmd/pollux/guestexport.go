@@ -71,7 +71,7 @@ active.`,
 	f := p.withKeys(cmd, &o.Keys).Flags()
 	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
 	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
-	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export")
+	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to state_dir")
 	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "time limit for the export")
 	f.BoolVar(&stop, "stop", false, "stop the running export, from any member")
 	return p.withOutput(withDryRun(cmd))
@@ -137,7 +137,7 @@ func (p *program) stopExport(cmd *cobra.Command, guest string) error {
 // exportDetails is the line of a guest's status about an export.
 func exportDetails(w io.Writer, x *console.Export) {
 	if x != nil {
-		fmt.Fprintf(w, "  disks as of %s are exported on %s until %s at the latest; %s of the %s buffer used\n", x.Since.Local().Format(time.DateTime),
+		fmt.Fprintf(w, "  disks as of %s are exported on %s until %s at the latest; %s overwritten since, at most %s kept in memory\n", x.Since.Local().Format(time.DateTime),
 			plain.Text(x.Host), x.Until.Local().Format(time.DateTime), bytesText(uint64(x.KeptBytes)), bytesText(uint64(x.RoomBytes)))
 	}
 }

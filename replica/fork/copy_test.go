@@ -33,13 +33,11 @@ func TestACopyFollowsTheMemory(t *testing.T) {
 }
 
 func TestDisksThatAreForgottenAreNeitherKeptNorRead(t *testing.T) {
-	o, f, _ := pair(t.Context(), t, sized(unit), sized(unit), 0)
-	if !o.KeepBlocks(1, 0, unit) {
-		t.Error("a disk that the guest has got since ends the fork")
-	}
-	o.ForgetDisks()
-	if o.KeepBlocks(0, 0, unit) || o.Dropped() {
-		t.Error("a block is kept, for which there is no room")
+	s := diskOf(t, unit)
+	o, f, _ := pair(t.Context(), t, sized(unit), s, 0)
+	o.View.Close()
+	if fill(t, s, 2, 0, unit); o.View.KeptBytes() > 0 || o.Dropped() {
+		t.Error("a block is still kept")
 	}
 	if _, err := f.Memory().ReadAt(make([]byte, unit), 0); err != nil {
 		t.Error(err)

@@ -8,6 +8,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/pollux-ha/pollux/replica/store"
 )
 
 // ones is a volume of any size.
@@ -20,33 +22,59 @@ func (o *ones) ReadAt(p []byte, _ int64) (int, error) {
 }
 
 // pair is a fork of a memory and a disk. Both ends have room bytes.
-func pair(ctx context.Context, t *testing.T, memory, disk *io.SectionReader, room int64) (*Origin, *Fork, *Disk) {
+func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *store.Store, room int64) (*Origin, *Fork, *Disk) {
 	here, there := net.Pipe()
-	o := NewOrigin(ctx, there, memory, []*io.SectionReader{disk}, room)
-	o.Begin(Moment{Epoch: 7}, func() error { return nil })
+	o := NewOrigin(ctx, there, memory, disks, room)
+	o.Begin(Moment{Epoch: 7}, o.View.Begin())
 	over := make(chan error)
 	go func() { over <- o.Serve() }()
 	t.Cleanup(func() {
 		here.Close()
 		<-over
-		for _, v := range o.volumes {
-			if _, err := v.kept.file.Stat(); err == nil {
-				t.Error("what was kept is not given back")
-			}
+		if _, err := o.kept.file.Stat(); err == nil {
+			t.Error("what was kept is not given back")
 		}
 	})
 	f, err := Open(here, room)
 	if err != nil {
 		t.Fatal(err)
 	}
-	disks, err := f.Disks()
+	forked, err := f.Disks()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return o, f, disks[0]
+	return o, f, forked[0]
 }
 
 func sized(size int64) *io.SectionReader { return io.NewSectionReader(&ones{}, 0, size) }
+
+// diskOf returns a store whose one disk is full of ones.
+func diskOf(t *testing.T, size int64) *store.Store {
+	dir := t.TempDir()
+	s, err := store.Open(t.Context(), store.Config{Journal: dir + "/journal", Disks: []store.DiskConfig{{Path: dir + "/disk", Size: size}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	fill(t, s, 1, 0, size)
+	return s
+}
+
+func fill(t *testing.T, s *store.Store, b byte, offset, n int64) {
+	if _, err := s.Disks()[0].WriteAt(bytes.Repeat([]byte{b}, int(n)), offset); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOverwritesBeyondTheRoomSpill(t *testing.T) {
+	const size = 1 << 20
+	s, got := diskOf(t, size), make([]byte, size)
+	o, f, _ := pair(t.Context(), t, sized(0), s, size/4)
+	fill(t, s, 2, 0, size)
+	if err := f.ReadDisk(0, got, 0); err != nil || bytes.Count(got, []byte{1}) != size || o.View.KeptBytes() != size {
+		t.Errorf("%d bytes were kept: %v", o.View.KeptBytes(), err)
+	}
+}
 
 func firstPages(n int) func(func(int) bool) {
 	return func(yield func(int) bool) {
@@ -57,7 +85,7 @@ func firstPages(n int) func(func(int) bool) {
 
 func TestMemoryThatIsCopiedCostsTheReplicaNothing(t *testing.T) {
 	memory := &ones{}
-	o, f, _ := pair(t.Context(), t, io.NewSectionReader(memory, 0, 1<<20), sized(unit), 0)
+	o, f, _ := pair(t.Context(), t, io.NewSectionReader(memory, 0, 1<<20), diskOf(t, unit), 0)
 	if err := f.CopyMemory(make([]byte, 1<<20), func(int64) {}); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +99,7 @@ func TestMemoryThatIsCopiedCostsTheReplicaNothing(t *testing.T) {
 }
 
 func TestAHugeEpochDropsTheFork(t *testing.T) {
-	o, f, _ := pair(t.Context(), t, sized(1<<30), sized(unit), 1<<30)
+	o, f, _ := pair(t.Context(), t, sized(1<<30), diskOf(t, unit), 1<<30)
 	o.KeepPages(firstPages(1 << 30 / unit))
 	<-f.Done()
 	if kept := 1<<30 - o.room.Load(); f.Err().Error() != errTooBusy.Error() || kept != epochPagesMax*unit {
@@ -81,12 +109,13 @@ func TestAHugeEpochDropsTheFork(t *testing.T) {
 
 // A disk may end in the middle of a unit, and may grow under the fork.
 func TestTheEndOfADisk(t *testing.T) {
-	now := bytes.Repeat([]byte{1}, unit+512)
-	o, _, disk := pair(t.Context(), t, sized(unit), io.NewSectionReader(bytes.NewReader(now), 0, unit+512), 2*unit)
-	if !o.KeepBlocks(0, unit, 1<<20) || !o.KeepBlocks(0, 1<<30, 512) {
-		t.Fatal("a write behind the end drops the fork")
+	s := diskOf(t, unit+512)
+	_, _, disk := pair(t.Context(), t, sized(unit), s, 2*unit)
+	if _, err := s.Grow([]uint64{2 << 30}); err != nil {
+		t.Fatal(err)
 	}
-	clear(now[unit:])
+	fill(t, s, 0, unit, 1<<20)
+	fill(t, s, 3, 1<<30, 512)
 	if _, err := disk.WriteAt([]byte{2}, unit+511); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +126,7 @@ func TestTheEndOfADisk(t *testing.T) {
 }
 
 func TestAForkThatWritesTooMuchEnds(t *testing.T) {
-	_, f, disk := pair(t.Context(), t, sized(unit), sized(1<<20), 2*unit)
+	_, f, disk := pair(t.Context(), t, sized(unit), diskOf(t, 1<<20), 2*unit)
 	for range 3 { // the same place takes room once
 		if _, err := disk.WriteAt(make([]byte, 2*unit), 0); err != nil {
 			t.Fatal(err)
@@ -108,7 +137,7 @@ func TestAForkThatWritesTooMuchEnds(t *testing.T) {
 	}
 }
 
-// overwritten is a disk whose fork is dropped, and which is then written to, in the middle of a read.
+// overwritten is a memory whose fork is dropped, and which is then written to, in the middle of a read.
 type overwritten struct{ drop context.CancelCauseFunc }
 
 func (o overwritten) ReadAt(p []byte, _ int64) (int, error) {
@@ -119,9 +148,9 @@ func (o overwritten) ReadAt(p []byte, _ int64) (int, error) {
 func TestWhatIsReadWhileTheForkIsDroppedIsNotTold(t *testing.T) {
 	ctx, drop := context.WithCancelCause(t.Context())
 	defer drop(nil)
-	_, _, disk := pair(ctx, t, sized(unit), io.NewSectionReader(overwritten{drop}, 0, unit), unit)
+	_, f, _ := pair(ctx, t, io.NewSectionReader(overwritten{drop}, 0, unit), diskOf(t, unit), unit)
 	got := make([]byte, unit)
-	if _, err := disk.ReadAt(got, 0); err == nil || !strings.Contains(err.Error(), "its time is over") || got[0] != 0 {
+	if _, err := f.Memory().ReadAt(got, 0); err == nil || !strings.Contains(err.Error(), "its time is over") || got[0] != 0 {
 		t.Errorf("read %d, %v", got[0], err)
 	}
 }

@@ -13,8 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/courtesy"
+	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -39,21 +41,18 @@ type Conn interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// volume is the replica's memory or one of its disks.
-type volume struct {
-	now  *io.SectionReader
-	kept *layer // what has been overwritten since the moment
-	buf  []byte // of the one goroutine that writes to the volume
-}
-
 // Origin is the replica's end of a fork. Only Serve waits for the fork.
 type Origin struct {
+	// View has the disks. It may be closed once the fork has all that it wants of them.
+	View *store.View
+
 	conn    Conn
-	volumes []volume
-	room    atomic.Int64 // bytes that may be kept yet
+	memory  *io.SectionReader
+	kept    *layer       // pages that have been overwritten since the moment
+	page    [unit]byte   // of the one goroutine that writes to the memory
+	room    atomic.Int64 // bytes that may be kept in memory yet
 	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is kept
-	noDisks atomic.Bool  // the fork has all that it wants of the disks
-	keeping sync.RWMutex // held for reading while something is kept, and for good when the layers are closed
+	keeping sync.RWMutex // held for reading while a page is kept, and for good when the layer is closed
 
 	alive context.Context // its cause is why the fork is dropped
 	drop  context.CancelCauseFunc
@@ -61,22 +60,19 @@ type Origin struct {
 	begun  atomic.Bool
 	moment chan func() (Moment, error)
 
-	traffic  *Traffic  // nil: the fork does not follow it
-	tracking *tracking // nil: see Track
+	traffic *Traffic // nil: the fork does not follow it
+	tracked bool     // see Track
 }
 
-// NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes for it, and drops it when ctx ends. Serve has to follow.
-func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks []*io.SectionReader, room int64) *Origin {
-	o := &Origin{conn: conn, moment: make(chan func() (Moment, error), 1)}
+// NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes in memory, and drops the fork when ctx ends. Serve has to follow.
+func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *store.Store, room int64) *Origin {
+	o := &Origin{conn: conn, memory: memory, moment: make(chan func() (Moment, error), 1)}
 	o.alive, o.drop = context.WithCancelCause(ctx)
 	o.room.Store(room)
-	for _, now := range append([]*io.SectionReader{memory}, disks...) {
-		kept, err := newLayer()
-		if err != nil {
-			o.drop(err)
-			break
-		}
-		o.volumes = append(o.volumes, volume{now, kept, make([]byte, piece)})
+	o.View = disks.NewView(o.alive, store.ViewOptions{Abort: o.drop, Memory: &o.room, Reserve: hostinfo.Spared})
+	var err error
+	if o.kept, err = newLayer(); err != nil {
+		o.drop(err)
 	}
 	return o
 }
@@ -90,14 +86,14 @@ func (o *Origin) Dropped() bool { return o.alive.Err() != nil }
 // Begun says whether the fork has its moment.
 func (o *Origin) Begun() bool { return o.begun.Load() }
 
-// Begin makes what the memory holds now the fork's. KeepPages comes before each later write to it. frozen waits until the disks have come to the same
-// moment, from which on KeepBlocks comes before each write to them. It is called once.
+// Begin makes what the memory holds now the fork's. KeepPages comes before each later write to it. frozen waits until the View has begun at the same
+// moment. It is called once.
 func (o *Origin) Begin(m Moment, frozen func() error) {
 	if o.traffic != nil {
 		o.traffic.zero = m.Arrived
 	}
 	if m.DisksOnly && !o.Dropped() {
-		o.copied.Store(o.volumes[memoryVolume].now.Size())
+		o.copied.Store(o.memory.Size())
 	}
 	o.begun.Store(true)
 	o.moment <- func() (Moment, error) { return m, frozen() }
@@ -105,72 +101,52 @@ func (o *Origin) Begin(m Moment, frozen func() error) {
 
 // ReadsMemory reports that the fork has yet to copy some of the memory of its moment. o may be nil.
 func (o *Origin) ReadsMemory() bool {
-	return o != nil && !o.Dropped() && o.Begun() && o.copied.Load() < o.volumes[memoryVolume].now.Size()
+	return o != nil && !o.Dropped() && o.Begun() && o.copied.Load() < o.memory.Size()
 }
 
 // KeepPages is called before the pages of an epoch are overwritten.
 func (o *Origin) KeepPages(pages iter.Seq[int]) {
-	if o.Dropped() || o.copied.Load() == o.volumes[memoryVolume].now.Size() {
+	if o.Dropped() || o.copied.Load() == o.memory.Size() {
 		return
 	}
 	kept := 0
 	for p := range pages {
 		off := int64(p) * unit
-		if off < o.copied.Load() || o.volumes[memoryVolume].kept.has(off) {
+		if off < o.copied.Load() || o.kept.has(off) {
 			continue
 		}
 		if kept++; kept > epochPagesMax {
 			o.drop(errTooBusy)
 		}
-		if !o.keep(memoryVolume, off, unit) {
+		if !o.keep(off) {
 			return
 		}
 	}
 }
 
-// KeepBlocks is called before a range of a disk is overwritten. False: the fork need not hear of further ones.
-func (o *Origin) KeepBlocks(disk int, off, n int64) bool {
-	if firstDisk+disk >= len(o.volumes) { // the guest has got it since
-		return !o.Dropped()
-	}
-	o.tracking.note(disk, off, n)
-	return !o.noDisks.Load() && o.keep(firstDisk+disk, off, n)
-}
-
-// ForgetDisks says that the fork reads no more of the disks, so that nothing more is kept of them.
-func (o *Origin) ForgetDisks() { o.noDisks.Store(true) }
-
-// keep saves those units of a range that are still as of the moment, or else drops the fork.
-func (o *Origin) keep(number int, off, n int64) bool {
+// keep saves a page, or else drops the fork.
+func (o *Origin) keep(off int64) bool {
 	if o.Dropped() || !o.keeping.TryRLock() {
 		return false
 	}
 	defer o.keeping.RUnlock()
-	if number >= len(o.volumes) {
-		return true // a disk that was plugged in since
-	}
-	v := &o.volumes[number]
-	at, end := units(off, n, v.now.Size()) // a disk may have grown since
-	for at < end && !o.Dropped() {
-		if v.kept.has(at) {
-			at += unit
-			continue
-		}
-		to := at + unit
-		for to < end && to-at < piece && !v.kept.has(to) {
-			to += unit
-		}
-		old := v.buf[:min(to, end)-at]
-		if o.room.Add(at-to) < 0 {
-			o.drop(ErrNoRoom)
-		} else if _, err := v.now.ReadAt(old, at); err != nil {
-			o.drop(fmt.Errorf("read what is about to be overwritten: %w", err))
-		} else if err := v.kept.put(old, at); err != nil {
-			o.drop(fmt.Errorf("keep what is about to be overwritten: %w", err))
-		}
-		at = to
+	if o.room.Add(-unit) < 0 {
+		o.drop(ErrNoRoom)
+	} else if _, err := o.memory.ReadAt(o.page[:], off); err != nil {
+		o.drop(fmt.Errorf("read what is about to be overwritten: %w", err))
+	} else if err := o.kept.put(o.page[:], off); err != nil {
+		o.drop(fmt.Errorf("keep what is about to be overwritten: %w", err))
 	}
 	return !o.Dropped()
+}
+
+// sizes are those of the volumes.
+func (o *Origin) sizes() []int64 {
+	sizes := []int64{o.memory.Size()}
+	for _, d := range o.View.Disks {
+		sizes = append(sizes, d.Size())
+	}
+	return sizes
 }
 
 // Serve answers the fork until it ends or is dropped, frees all that was kept, and says why it is over.
@@ -182,8 +158,8 @@ func (o *Origin) Serve() error {
 		_ = o.conn.SetReadDeadline(time.Unix(1, 0))
 		_ = o.conn.SetWriteDeadline(time.Now().Add(farewell)) // an answer that is under way is not cut off
 		o.keeping.Lock()
-		for _, v := range o.volumes {
-			v.kept.file.Close()
+		if o.kept != nil {
+			o.kept.file.Close()
 		}
 	})
 	o.drop(o.answer())
@@ -208,8 +184,8 @@ func (o *Origin) answer() error {
 		rest.GiveWay()
 		var p []byte
 		var err error
-		if o.tracking != nil && r.Volume >= asksSums {
-			p, err = o.answerTracking(r, buf, rest.GiveWay)
+		if o.tracked && r.Volume >= asksSums {
+			p, err = o.answerTracking(r, rest.GiveWay)
 		} else {
 			p, err = o.read(r, buf)
 		}
@@ -237,10 +213,7 @@ func (o *Origin) greet() error {
 		if err != nil {
 			return fmt.Errorf("bring the disks to epoch %d: %w", m.Epoch, err)
 		}
-		for _, v := range o.volumes {
-			m.Sizes = append(m.Sizes, v.now.Size())
-		}
-		m.Tracked = o.tracking != nil
+		m.Sizes, m.Tracked = o.sizes(), o.tracked
 		body, err := json.Marshal(m)
 		if err == nil && say(o.conn, saysMoment, body) != nil {
 			return errGone
@@ -254,22 +227,20 @@ func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	if r == (request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
 		return o.traffic.take(buf[:trafficPiece]), nil
 	}
-	if r.Volume >= uint32(len(o.volumes)) || r.Bytes > piece || r.Offset < 0 || r.Offset > o.volumes[r.Volume].now.Size()-int64(r.Bytes) ||
+	if sizes := o.sizes(); r.Volume >= uint32(len(sizes)) || r.Bytes > piece || r.Offset < 0 || r.Offset > sizes[r.Volume]-int64(r.Bytes) ||
 		r.Volume == memoryVolume && (r.Offset != o.copied.Load() || r.Bytes%unit != 0) {
 		return nil, fmt.Errorf("the fork asks for %d bytes at %d of volume %d, which it can't have", r.Bytes, r.Offset, r.Volume)
 	}
-	v, p := &o.volumes[r.Volume], buf[:r.Bytes]
-	_, err := v.now.ReadAt(p, r.Offset)
-	if err == nil {
-		err = v.kept.cover(p, r.Offset)
+	p := buf[:r.Bytes]
+	var err error
+	if r.Volume != memoryVolume {
+		_, err = o.View.Disks[r.Volume-firstDisk].ReadAt(p, r.Offset)
+	} else if _, err = o.memory.ReadAt(p, r.Offset); err == nil {
+		err = o.kept.cover(p, r.Offset)
+		o.copied.Add(int64(r.Bytes))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %d bytes at %d of volume %d: %w", r.Bytes, r.Offset, r.Volume, err)
-	}
-	if r.Volume == memoryVolume {
-		o.copied.Add(int64(r.Bytes))
-	} else if o.noDisks.Load() {
-		return nil, errors.New("the fork asks for a disk that is not kept for it any more")
 	}
 	return p, o.alive.Err() // since it was dropped, writes have not been kept
 }

@@ -71,3 +71,12 @@ func applyWrite(disks []file, w *checkpoint.DiskWrite, pause func() error) (cost
 	}
 	return cost, err
 }
+
+// openDisk returns the Disk behind one of the worker's files, or nil.
+func openDisk(disks []file, number int) (d *Disk) {
+	if number < len(disks) {
+		watched, _ := disks[number].(Watched)
+		d, _ = watched.file.(*Disk)
+	}
+	return d
+}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/fencing"
@@ -49,6 +50,15 @@ type Suspectable interface {
 	MarkSuspect(what string) error
 }
 
+// Frozen keeps the disks as of a moment that it chooses, while they are written to.
+type Frozen interface {
+	// Freeze returns when the moment has come. All writes before it have ended, or are repeated by whoever uses the copy.
+	Freeze() error
+	ReadDisk(disk int, p []byte, offset int64) error
+	// Thaw says that nothing more is read. The targets are made durable after it.
+	Thaw() error
+}
+
 // BackupOptions are all optional.
 type BackupOptions struct {
 	// Baseline enables changed block tracking. It returns the checksums of a disk's previous backup, or nil for a full one.
@@ -71,7 +81,7 @@ type backup struct {
 	BackupOptions
 	s     *Store
 	ctx   context.Context
-	abort context.CancelCauseFunc
+	view  *View
 	rest  *courtesy.Worker
 	disks []*diskBackup
 
@@ -85,7 +95,7 @@ type diskBackup struct {
 	b        *backup
 	baseline cbt.Baseline
 	pass     *cbt.Pass
-	view     *pointInTime
+	view     *DiskView
 }
 
 // Backup copies the disks to targets while a guest or its primary writes to them. They get what a loss of power would have
@@ -110,14 +120,16 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	runtime.LockOSThread() // whose waits for a processor are counted
 	defer runtime.UnlockOSThread()
 	b := &backup{BackupOptions: o, s: s, rest: courtesy.New(&courtesy.Thread{}, fencing.Boot)}
-	b.ctx, b.abort = context.WithCancelCause(ctx)
+	limits := ViewOptions{Memory: new(atomic.Int64), Reserve: func(uint64) uint64 { return o.ReserveBytes }}
+	b.ctx, limits.Abort = context.WithCancelCause(ctx)
+	b.view = s.emptyView(b.ctx, limits)
+	defer b.view.Close()
+	defer limits.Abort(nil)
 	if o.Cloner != nil {
 		return total, b.reflink(disks, to)
 	}
 	defer func() {
-		b.abort(nil)
 		for _, d := range b.disks {
-			d.view.close()
 			d.pass.Close()
 			total.add(d.pass)
 		}
@@ -160,13 +172,9 @@ func (b *backup) add(disk *Disk, to Target) (err error) {
 	return nil
 }
 
-func (b *backup) newView(disk *Disk, size int64, needed *cbt.Bitmap) *pointInTime {
-	p := &pointInTime{
-		s: b.s, disk: disk, size: size, ctx: b.ctx, abort: b.abort, needed: needed, saved: map[int64]int{},
-		scratch: scratch{dir: filepath.Dir(disk.Name()), reserve: b.ReserveBytes}, buf: make([]byte, cbt.BlockBytes),
-	}
-	context.AfterFunc(b.ctx, p.close) // an aborted backup may hang on its target for hours
-	return p
+func (b *backup) newView(disk *Disk, size int64, needed *cbt.Bitmap) *DiskView {
+	b.view.Memory.Add(memorySlots * cbt.BlockBytes)
+	return b.view.add(disk, size, needed)
 }
 
 func (b *backup) plan() error {
@@ -241,8 +249,8 @@ func (b *backup) beginPreserving(written func(*diskBackup) *cbt.Bitmap) (recent 
 		}
 		for _, d := range b.disks {
 			recent = append(recent, written(d))
-			d.view.disk.backup.Store(d.view)
 		}
+		b.view.BeginNow()
 		return nil
 	})
 	return recent, err

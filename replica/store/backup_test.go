@@ -207,7 +207,7 @@ func TestBackupWhileAWriteHangs(t *testing.T) {
 		cfg, to := twoDisks(t, diskBytes)
 		s := open(t, cfg)
 		hung, done := s.Disks()[0], make(chan error, 1)
-		hung.beginWrite(0, 1)
+		hung.beginWrite(0, 1, false)
 		go func() {
 			_, err := s.Backup(t.Context(), files(to...), BackupOptions{})
 			done <- err
@@ -224,7 +224,7 @@ func TestBackupWhileAWriteHangs(t *testing.T) {
 			}
 			continue
 		}
-		_, err := hung.File.WriteAt([]byte("x"), 0)
+		_, err := hung.file.WriteAt([]byte("x"), 0)
 		hung.endWrite(0, 1, false)
 		if err := errors.Join(err, <-done); err != nil {
 			t.Fatal(err)

@@ -41,18 +41,18 @@ func (d *Disk) zeroDevice(offset, n int64, unmap bool) error {
 	}
 	from, to := (offset+page-1)/page*page, (offset+n)/page*page
 	if from >= to {
-		_, err := blockfile.WriteZeros(d.File, offset, n)
+		_, err := blockfile.WriteZeros(d.file, offset, n)
 		return err
 	}
-	err := blockfile.Zero(d.File, from, to-from, unmap)
+	err := blockfile.Zero(d.file, from, to-from, unmap)
 	if errors.Is(err, errors.ErrUnsupported) {
 		// The kernel has found out only now, and has dropped what was not written back yet: the range may hold something older.
 		d.zeroes.Store(false)
-		_, err = blockfile.WriteZeros(d.File, from, to-from)
+		_, err = blockfile.WriteZeros(d.file, from, to-from)
 	}
 	for _, rest := range [][2]int64{{offset, from}, {to, offset + n}} {
 		if err == nil {
-			_, err = blockfile.WriteZeros(d.File, rest[0], rest[1]-rest[0])
+			_, err = blockfile.WriteZeros(d.file, rest[0], rest[1]-rest[0])
 		}
 	}
 	return err

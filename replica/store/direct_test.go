@@ -44,7 +44,7 @@ func writeAndVerify(t *testing.T, d *Disk, p []byte, offset int64) (direct bool)
 	if _, readErr := d.ReadAt(got, offset); readErr != nil || !bytes.Equal(got, p) {
 		t.Errorf("%d bytes at %d do not read back: %v", len(p), offset, readErr)
 	}
-	_, readErr := d.File.ReadAt(got, offset)
+	_, readErr := d.file.ReadAt(got, offset)
 	if err = errors.Join(err, readErr); err != nil || !bytes.Equal(got, p) {
 		t.Errorf("%d bytes at %d do not read back through the page cache: %v", len(p), offset, err)
 	}
@@ -90,8 +90,8 @@ func TestDirectIO(t *testing.T) {
 			}
 			return bytesRead()-before >= size
 		}
-		cachestat := unix.Cachestat(uint(d.Fd()), &unix.CachestatRange{}, &unix.Cachestat_t{}, 0) == nil
-		if !fromDevice(d) || fromDevice(d.File) != cachestat || fromDevice(d) {
+		cachestat := unix.Cachestat(uint(d.file.Fd()), &unix.CachestatRange{}, &unix.Cachestat_t{}, 0) == nil
+		if !fromDevice(d) || fromDevice(d.file) != cachestat || fromDevice(d) {
 			t.Error("only the uncached read must be direct, and only on a kernel with cachestat")
 		}
 	})
@@ -104,7 +104,7 @@ func TestDirectIO(t *testing.T) {
 		var stop atomic.Bool
 		reader.Go(func() {
 			for all := make([]byte, writers*stride); !stop.Load(); {
-				_, _ = d.File.ReadAt(all, 0)
+				_, _ = d.file.ReadAt(all, 0)
 			}
 		})
 		defer reader.Wait()
@@ -115,7 +115,7 @@ func TestDirectIO(t *testing.T) {
 		}
 		defer clone.Close()
 		for round := range 10 {
-			if err := unix.IoctlFileClone(int(clone.Fd()), int(d.Fd())); err != nil {
+			if err := unix.IoctlFileClone(int(clone.Fd()), int(d.file.Fd())); err != nil {
 				t.Fatal(err)
 			}
 			var all sync.WaitGroup

@@ -81,7 +81,7 @@ func BenchmarkDirectIO(b *testing.B) {
 			note := func(unit string, v float64) { figures[unit] = append(figures[unit], v) }
 			for b.Loop() {
 				l.prepare(b, d, direct)
-				wall, cpu := l.run(b, plainDisk{d.File})
+				wall, cpu := l.run(b, plainDisk{d.file})
 				note("buffered-IOPS", float64(l.requests)/wall)
 				for name, f := range map[string]diskio.File{"direct": plainDisk{direct}, "disk": d} {
 					l.prepare(b, d, direct)
@@ -104,8 +104,8 @@ func BenchmarkDirectIO(b *testing.B) {
 func (l ioLoad) prepare(b *testing.B, d *Disk, direct *os.File) {
 	d.direct.paused.Store(false)
 	buf := bytes.Repeat([]byte{1}, 4<<20)
-	hole, err := d.Seek(0, unix.SEEK_HOLE)
-	err = errors.Join(err, d.Sync(), unix.Fadvise(int(d.Fd()), 0, 0, unix.FADV_DONTNEED))
+	hole, err := d.file.Seek(0, unix.SEEK_HOLE)
+	err = errors.Join(err, d.Sync(), unix.Fadvise(int(d.file.Fd()), 0, 0, unix.FADV_DONTNEED))
 	for at := int64(0); at < benchDiskBytes && err == nil; at += int64(len(buf)) {
 		if l.sparse {
 			err = d.Zero(at, int64(len(buf)), true)

@@ -12,7 +12,7 @@ import (
 type busyGuest struct {
 	t    *testing.T
 	s    *Store
-	kept map[int64][]byte
+	view *View
 }
 
 func (g *busyGuest) write(text string, at int64) {
@@ -24,19 +24,15 @@ func (g *busyGuest) write(text string, at int64) {
 func (g *busyGuest) Freeze() error {
 	g.write("before", 0)
 	g.write("before", cbt.BlockBytes)
-	g.s.FreezeNow(func(disk int, at, n int64) bool {
-		g.kept[at] = make([]byte, n)
-		_, err := g.s.Disks()[disk].ReadAt(g.kept[at], at)
-		return err == nil
-	})
+	g.view = newView(g.t, g.s, 0, 0)
+	g.view.BeginNow()
 	g.write("later!", 0)
 	g.write("later!", 2*cbt.BlockBytes)
 	return g.s.Disks()[0].Zero(cbt.BlockBytes, 512, false)
 }
 
 func (g *busyGuest) ReadDisk(disk int, p []byte, at int64) error {
-	_, err := g.s.Disks()[disk].ReadAt(p, at)
-	copy(p, g.kept[at])
+	_, err := g.view.Disks[disk].ReadAt(p, at)
 	return err
 }
 
@@ -47,7 +43,7 @@ func (g *busyGuest) Thaw() error {
 
 func TestABackupAtAMomentThatAnotherKeeps(t *testing.T) {
 	cfg, to := twoDisks(t, 1<<20)
-	g := &busyGuest{t, open(t, cfg), map[int64][]byte{}}
+	g := &busyGuest{t, open(t, cfg), nil}
 	if err := takeOver(g.s, 5, 0); err != nil {
 		t.Fatal(err)
 	}

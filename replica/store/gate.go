@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -27,17 +26,12 @@ type gate struct {
 	notes  []*note       // for a copy ahead
 
 	observers []*func(disk int, offset, n int64)
-
-	keep atomic.Pointer[func(disk int, offset, n int64) bool] // see FreezeNow; nil: nobody wants to know
 }
 
 // enter waits until the gate is open. A nil gate always is.
-func (g *gate) enter(disk int, offset, n int64) {
+func (g *gate) enter() {
 	if g == nil {
 		return
-	}
-	if keep := g.keep.Load(); keep != nil && !(*keep)(disk, offset, n) {
-		g.keep.CompareAndSwap(keep, nil)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -32,7 +32,7 @@ func TestReadersDoNotSplitAGroupCommit(t *testing.T) {
 		looks = append(looks, s.Look(0, 0, 1))
 		s.Settled()
 		s.Compare(0, nil)
-		s.Freeze(nil)
+		newView(t, s, 1<<20, 0).Begin()
 	}
 	close(release)
 	for e, look := range looks {

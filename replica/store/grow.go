@@ -42,9 +42,9 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 		if to[i] == d.Size() {
 			continue
 		}
-		err := d.Truncate(to[i])
+		err := d.file.Truncate(to[i])
 		if err == nil {
-			err = d.File.Sync()
+			err = d.file.Sync()
 		}
 		if err != nil {
 			return fmt.Errorf("resize disk %s to %d bytes: %w", d.Name(), to[i], err)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -91,5 +92,8 @@ func (d *Disk) ReadAt(b []byte, off int64) (int, error) {
 	if err := d.injected("read", off, int64(len(b))); err != nil {
 		return 0, err
 	}
-	return d.direct.readAt(d.File, b, off)
+	return d.direct.readAt(d.file, b, off)
 }
+
+// Medium reads what the disk holds, regardless of injected faults.
+func (d *Disk) Medium() io.ReaderAt { return struct{ io.ReaderAt }{d.file} }

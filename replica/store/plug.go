@@ -35,7 +35,7 @@ func (s *Store) Count(disks int) { s.count.Store(int32(disks)) }
 func (s *Store) Attach(f *os.File, size int64, plug uint32) (*Disk, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	d := &Disk{File: f, changes: s.record, number: len(s.all()), gate: &s.gate}
+	d := &Disk{file: f, changes: s.record, number: len(s.all()), gate: &s.gate}
 	d.size.Store(size)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // whoever has the lock is not about to end

@@ -1,11 +1,9 @@
 package store
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
+	"iter"
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
@@ -22,46 +20,29 @@ const (
 	pauseBlocks = 64
 	// failoverGrace is how long old content is still saved once a failover waits for the disks.
 	failoverGrace = 50 * time.Millisecond
-	// memorySlots is how many blocks of a disk are saved in memory. They let a backup succeed on a full file system.
+	// memorySlots is how many blocks per disk a backup saves in memory. They let it succeed on a full file system.
 	memorySlots = 512
 )
 
 var (
-	errPreserveTime = fmt.Errorf("the guest has discarded more data at once than can be saved in %v: run the backup again", preserveTime)
-	errDiscardStall = errors.New("the guest discards data faster than it can be saved: run the backup again when fstrim has finished")
-	errFailover     = errors.New("the guest is failing over to this host, which takes priority: run the backup again")
+	errPreserveTime = fmt.Errorf("the guest has discarded more data at once than can be saved in %v: try again", preserveTime)
+	errDiscardStall = errors.New("the guest discards data faster than it can be saved: try again when fstrim has finished")
+	errFailover     = errors.New("the guest is failing over to this host, which takes priority: try again")
 )
 
-// pointInTime keeps the blocks that a backup has yet to read as they were when it began (copy-before-write). Writes
-// never wait for the backup's target, and never fail because of it: any error aborts the backup.
-type pointInTime struct {
-	s     *Store
-	disk  *Disk
-	size  int64
-	ctx   context.Context
-	abort context.CancelCauseFunc
-
-	mu      sync.Mutex
-	needed  *cbt.Bitmap   // constant from the point in time on
-	next    int64         // blocks before this one have been read
-	saved   map[int64]int // the slot of each block
-	scratch scratch
-	buf     []byte
-}
-
-// beforeWrite saves the needed blocks of a range. saved, if not nil, is called after each. p may be nil.
-func (p *pointInTime) beforeWrite(offset, n int64, saved func() error) {
-	if p == nil {
-		return
-	}
+// beforeWrite saves what the view needs of a range. saved, if not nil, is called after each block.
+func (p *DiskView) beforeWrite(offset, n int64, zero bool, saved func() error) {
 	began := time.Now()
-	for block := range p.needed.Within(cbt.Blocks(offset, n)) {
-		copied, err := p.preserve(block)
+	for block := range p.affected(offset, n, zero) {
+		if p.view.ctx.Err() != nil {
+			return
+		}
+		copied, err := p.preserve(block, offset, n)
 		switch {
 		case err != nil:
 		case !copied:
 			continue
-		case p.s.failoverWaits():
+		case p.view.s.failoverWaits():
 			err = errFailover
 		case time.Since(began) > preserveTime:
 			err = errPreserveTime
@@ -69,19 +50,46 @@ func (p *pointInTime) beforeWrite(offset, n int64, saved func() error) {
 			err = saved()
 		}
 		if err != nil {
-			p.abort(err)
+			p.view.Abort(err)
 			return
 		}
 	}
 }
 
-// preserve is beforeWrite on a replica. Here, unlike in the write itself, later epochs can be journalled meanwhile.
-func (w *worker) preserve(p *pointInTime, write *checkpoint.DiskWrite) {
-	if p == nil {
-		return
+// affected yields the blocks in which a write may change what the view needs. A discard may cover terabytes of holes.
+func (p *DiskView) affected(offset, n int64, zero bool) iter.Seq[int64] {
+	first, end := cbt.Blocks(offset, n)
+	if p.needed != nil {
+		return p.needed.Within(first, end)
 	}
+	return func(yield func(int64) bool) {
+		skipHoles := zero && n > cbt.BlockBytes && p.view.ctx.Err() == nil && p.view.sync() == nil
+		for block := first; block < end; block++ {
+			if skipHoles {
+				block = p.disk.NextData(block*cbt.BlockBytes) / cbt.BlockBytes
+			}
+			if block >= end || !yield(block) {
+				return
+			}
+		}
+	}
+}
+
+// preserveAll comes before writes are applied.
+func (w *worker) preserveAll(writes []checkpoint.DiskWrite) {
+	for i := range writes {
+		if d := openDisk(w.disks, int(writes[i].Disk)); d != nil {
+			for _, p := range d.activeViews() {
+				w.preserve(p, &writes[i])
+			}
+		}
+	}
+}
+
+// preserve is beforeWrite on a replica. Here, unlike in the write itself, later epochs can be journalled meanwhile.
+func (w *worker) preserve(p *DiskView, write *checkpoint.DiskWrite) {
 	last := time.Now()
-	p.beforeWrite(write.Offset, write.Len(), func() (err error) {
+	p.beforeWrite(write.Offset, write.Len(), write.Zeros > 0, func() (err error) {
 		if write.Zeros > 0 {
 			w.suspendWindow()
 		}
@@ -98,37 +106,48 @@ func (w *worker) preserve(p *pointInTime, write *checkpoint.DiskWrite) {
 	})
 }
 
-func (p *pointInTime) preserve(block int64) (copied bool, err error) {
+// preserve saves the pages of a block that a write touches first. For a backup it saves the whole block.
+func (p *DiskView) preserve(block, offset, n int64) (copied bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, saved := p.saved[block]; saved || block < p.next || p.ctx.Err() != nil {
-		return false, p.ctx.Err()
+	if block < p.next || p.ended() != nil {
+		return false, nil
 	}
-	data := p.buf[:p.length(block)]
-	if _, err := p.s.watch.File(p.disk).ReadAt(data, block*cbt.BlockBytes); err != nil {
-		return false, fmt.Errorf("read disk %d at byte %d: %w", p.disk.number, block*cbt.BlockBytes, err)
+	p.overwritten.Add(block, block+1)
+	start, from, to := block*cbt.BlockBytes, int64(0), p.length(block)
+	if p.needed == nil {
+		from, to = max(from, (offset-start)&^(page-1)), min(to, (offset+n-start+page-1)&^(page-1))
 	}
-	return true, p.s.watch.Do(func() error { return p.save(block, data) })
+	for from < to && err == nil {
+		where, end := p.saved.blocks[block].run(from, to)
+		if where == notSaved {
+			watch, data := &p.view.s.watch, p.buf[from:end]
+			if _, err := watch.File(p.disk).ReadAt(data, start+from); err != nil {
+				return false, fmt.Errorf("read disk %d at byte %d: %w", p.disk.number, start+from, err)
+			}
+			copied, err = true, watch.Do(func() error { return p.save(block, data, from) })
+		}
+		from = end
+	}
+	return copied, err
 }
 
-func (p *pointInTime) length(block int64) int64 {
-	return min(cbt.BlockBytes, p.size-block*cbt.BlockBytes)
-}
-
-// save sets the content of a block; p.mu is held.
-func (p *pointInTime) save(block int64, data []byte) (err error) {
-	if p.ctx.Err() != nil { // it may be closed
-		return context.Cause(p.ctx)
+// save is scratch.put; p.mu is held.
+func (p *DiskView) save(block int64, data []byte, at int64) error {
+	if err := p.ended(); err != nil {
+		return err
 	}
-	if p.saved[block], err = p.scratch.put(data); err != nil {
-		err = fmt.Errorf("save the blocks that the guest overwrites during the backup (free up disk space in %s, or use faster backup storage): %w", p.scratch.dir, err)
-		p.abort(err) // before ReadAt sees the slot
+	if err := p.saved.put(block, data, at); err != nil {
+		err = fmt.Errorf("save the blocks that the guest overwrites meanwhile (free up disk space in %s, or use faster backup storage): %w", p.saved.dir, err)
+		p.view.Abort(err) // before another write uses the scratch
+		return err
 	}
-	return err
+	p.kept.Add(int64(len(data)))
+	return nil
 }
 
 // rewind takes blocks from a slightly earlier view of the disk.
-func (p *pointInTime) rewind(blocks *cbt.Bitmap, f Frozen) error {
+func (p *DiskView) rewind(blocks *cbt.Bitmap, f Frozen) error {
 	buf := make([]byte, cbt.BlockBytes)
 	for block := range blocks.All() {
 		data := buf[:p.length(block)]
@@ -136,48 +155,14 @@ func (p *pointInTime) rewind(blocks *cbt.Bitmap, f Frozen) error {
 			return err
 		}
 		p.mu.Lock()
-		err := p.save(block, data)
+		p.saved.remove(block)
+		err := p.save(block, data, 0)
 		p.mu.Unlock()
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// ReadAt reads whole blocks, in ascending order. A block that is not saved after the read was not written before it.
-func (p *pointInTime) ReadAt(data []byte, offset int64) (int, error) {
-	if n, err := p.disk.ReadAt(data, offset); n < len(data) {
-		return 0, err
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.ctx.Err() != nil { // writes have not been preserved since
-		return 0, context.Cause(p.ctx)
-	}
-	p.next = offset / cbt.BlockBytes
-	for block := range slices.Chunk(data, cbt.BlockBytes) {
-		if slot, saved := p.saved[p.next]; saved {
-			if err := p.scratch.take(slot, block); err != nil {
-				return 0, err
-			}
-			delete(p.saved, p.next)
-		}
-		p.next++
-	}
-	return len(data), nil
-}
-
-// close frees the saved blocks. p.ctx has ended, or all blocks have been read.
-func (p *pointInTime) close() {
-	p.disk.backup.CompareAndSwap(p, nil)
-	p.mu.Lock()
-	file := p.scratch.file
-	p.scratch = scratch{}
-	p.mu.Unlock()
-	if file != nil {
-		file.Close() // may take a while
-	}
 }
 
 // failoverWaits reports whether a failover has waited for the disks for too long. A promotion that was

@@ -14,11 +14,11 @@ func TestAbortedBackupFreesItsSpaceWhileTheTargetHangs(t *testing.T) {
 	x, reason := newTracked(t, blocks), errors.New("out of space")
 	_, err := x.try(BackupOptions{After: func() error {
 		x.must(x.disk().Zero(0, blocks*cbt.BlockBytes, true))
-		view := x.disk().backup.Load()
-		file := view.scratch.file
+		view := x.disk().activeViews()[0]
+		file := view.saved.files[inFile]
 		_, err := file.Stat()
 		x.must(err)
-		view.abort(reason)
+		view.view.Abort(reason)
 		for began := time.Now(); err == nil; _, err = file.Stat() {
 			if time.Sleep(time.Millisecond); time.Since(began) > time.Minute {
 				t.Fatal("the temporary file is still open")
@@ -44,7 +44,7 @@ func TestDiscardsDuringABackupDoNotStallTheJournal(t *testing.T) {
 			commit(t, x.s, 1, false, 5, "a later epoch")
 			w.interleave, w.stalled = true, discardStall
 			w.hungry.Store(journalFull)
-			if w.tellKeeper(discards); !journalFull && x.s.Durable() != 1 {
+			if w.preserveAll(discards); !journalFull && x.s.Durable() != 1 {
 				t.Error("the later epoch has waited for all discards")
 			}
 			w.drain()

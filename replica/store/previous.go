@@ -35,7 +35,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 	dir, flags := filepath.Dir(cfg.Journal), os.O_RDWR|syscall.O_NOFOLLOW
 	writable := slices.DeleteFunc(slices.Clone(s.all()), func(d *Disk) bool { return d.ReadOnly })
 	p := previous{s: s, lost: cfg.OnPreviousLost}
-	p.enabled = cfg.CopyPrevious || !slices.ContainsFunc(writable, func(d *Disk) bool { return reflink.Check(d.File, dir) != nil })
+	p.enabled = cfg.CopyPrevious || !slices.ContainsFunc(writable, func(d *Disk) bool { return reflink.Check(d.file, dir) != nil })
 	if p.enabled {
 		flags |= os.O_CREATE
 	}
@@ -47,7 +47,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 		p.log, err = undo.Open(f)
 	}
 	if err == nil && !p.valid() {
-		_ = reflink.Prepare(f, writable[0].File) // otherwise regions are copied
+		_ = reflink.Prepare(f, writable[0].file) // otherwise regions are copied
 		err = errors.Join(p.log.Discard(), durable.SyncDir(dir))
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func (p *previous) describe() (sizes []int64, written time.Time) {
 		if d.whole && len(p.s.writableMarks()) > 1 { // opening the firmware's disk may change its time
 			continue
 		}
-		if info, err := d.Stat(); err == nil && info.ModTime().After(written) {
+		if info, err := d.file.Stat(); err == nil && info.ModTime().After(written) {
 			written = info.ModTime()
 		}
 	}
@@ -94,13 +94,13 @@ func (p *previous) describe() (sizes []int64, written time.Time) {
 func (s *Store) keepTimes() (reset func()) {
 	before := map[*Disk]time.Time{}
 	for _, d := range s.all() {
-		if info, err := d.Stat(); err == nil && d.device == nil {
+		if info, err := d.file.Stat(); err == nil && d.device == nil {
 			before[d] = info.ModTime()
 		}
 	}
 	return func() {
 		for d, t := range before {
-			if info, err := d.Stat(); err == nil && !info.ModTime().Equal(t) {
+			if info, err := d.file.Stat(); err == nil && !info.ModTime().Equal(t) {
 				_ = os.Chtimes(d.Name(), time.Time{}, t) // the time only informs people
 			}
 		}
@@ -146,7 +146,7 @@ func (p *previous) saveOne(w *checkpoint.DiskWrite) error {
 		if at >= end || p.log.Has(disk, at) {
 			continue
 		}
-		if err := p.s.watch.Do(func() error { return p.log.Save(disk, p.s.all()[disk].File, at) }); err != nil {
+		if err := p.s.watch.Do(func() error { return p.log.Save(disk, p.s.all()[disk].file, at) }); err != nil {
 			return err
 		}
 	}
@@ -208,9 +208,9 @@ func (p *previous) restore(d *Disk) error {
 			if err := d.changes.Mark(d.number, offset, n); err != nil {
 				return err
 			}
-			d.beginWrite(offset, n)
+			d.beginWrite(offset, n, false)
 			defer d.endWrite(offset, n, false)
-			return d.failed(p.log.Restore(d.number, d.File, offset, n))
+			return d.failed(p.log.Restore(d.number, d.file, offset, n))
 		})
 		if err != nil {
 			return err

@@ -32,12 +32,6 @@ type reflinkBackup struct {
 
 func (b *backup) reflink(disks []*Disk, to []Target) error {
 	r := &reflinkBackup{backup: b, promotion: b.s.promoting.Load(), written: make([]cbt.Bitmap, len(disks))}
-	defer func() {
-		b.abort(nil)
-		for _, d := range b.disks {
-			d.view.close()
-		}
-	}()
 	sizes := sizesOf(disks)
 	defer b.s.gate.observe(func(disk int, offset, n int64) {
 		if disk < len(sizes) { // the daemon discards the backup if a disk is added or grows
@@ -64,7 +58,7 @@ func (b *backup) reflink(disks []*Disk, to []Target) error {
 }
 
 func (r *reflinkBackup) addDisk(disk *Disk, size int64, to Target) error {
-	info, err := disk.Stat()
+	info, err := disk.file.Stat()
 	if err != nil {
 		return err
 	}
@@ -83,7 +77,7 @@ func (r *reflinkBackup) takeWritten() (written []cbt.Bitmap) {
 }
 
 // clone clones the blocks [first, end). It begins no piece once a failover needs the disks.
-func (r *reflinkBackup) clone(p *pointInTime, first, end int64) error {
+func (r *reflinkBackup) clone(p *DiskView, first, end int64) error {
 	for at, to := first*cbt.BlockBytes, min(end*cbt.BlockBytes, p.size); at < to && r.ctx.Err() == nil; {
 		if r.s.Lag() > cloneLag { // the journal must not fill up
 			throttle.Sleep(r.ctx, cloneLag/5)
@@ -158,7 +152,7 @@ func (r *reflinkBackup) cloneRest() error {
 			}
 			for block := first; block < end; block++ {
 				data := buf[:d.view.length(block)]
-				saved, err := d.view.takeSaved(block, data)
+				saved, err := d.view.overlay(data, block*cbt.BlockBytes)
 				if saved && err == nil {
 					err = d.Target.Data(data, block*cbt.BlockBytes)
 				}
@@ -169,16 +163,4 @@ func (r *reflinkBackup) cloneRest() error {
 		}
 	}
 	return nil
-}
-
-// takeSaved ends the preservation of a block. If it has been overwritten, data gets its old content.
-func (p *pointInTime) takeSaved(block int64, data []byte) (saved bool, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	slot, saved := p.saved[block]
-	if p.next = block + 1; !saved || p.ctx.Err() != nil {
-		return false, context.Cause(p.ctx)
-	}
-	delete(p.saved, block)
-	return true, p.scratch.take(slot, data)
 }

@@ -50,7 +50,7 @@ func (r *reflinkRig) Identify(int, uint64) error { return nil }
 
 func (r *reflinkRig) Clone(_ int, offset, end int64) (int64, error) {
 	r.piece()
-	return r.cloner.Piece(r.File.File, r.disk.File, offset, end)
+	return r.cloner.Piece(r.File.File, r.disk.file, offset, end)
 }
 
 func (r *reflinkRig) Data(data []byte, offset int64) error {
@@ -180,7 +180,7 @@ func BenchmarkReflink(b *testing.B) {
 				f, err := os.Create(r.Name() + ".whole")
 				r.must(err)
 				defer f.Close()
-				measure("one-call", func() { r.must(unix.IoctlFileClone(int(f.Fd()), int(r.disk.Fd()))) })
+				measure("one-call", func() { r.must(unix.IoctlFileClone(int(f.Fd()), int(r.disk.file.Fd()))) })
 				for name, d := range worst {
 					b.ReportMetric(d.Seconds()*1000, name+"-ms")
 				}
@@ -197,7 +197,7 @@ func (r *reflinkRig) age(writes int) {
 		r.must(err)
 	}
 	r.must(r.snapshot(BackupOptions{}))
-	r.must(unix.Fadvise(int(r.disk.Fd()), 0, 0, unix.FADV_DONTNEED)) // large folios would merge the writes
+	r.must(unix.Fadvise(int(r.disk.file.Fd()), 0, 0, unix.FADV_DONTNEED)) // large folios would merge the writes
 	for range writes {
 		w := r.randomWrite(4096)
 		_, err := r.disk.WriteAt(w.Data, w.Offset)

@@ -131,7 +131,7 @@ func (d *Disk) restore(block int64, data []byte, sum cbt.Sum) error {
 		if err := errors.Join(d.changes.Mark(d.number, offset, n), d.injected("write", offset, n)); err != nil {
 			return err
 		}
-		_, err := d.File.WriteAt(data, offset)
+		_, err := d.file.WriteAt(data, offset)
 		return err
 	})
 }

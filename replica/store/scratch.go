@@ -7,58 +7,132 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
-// scratch holds blocks in numbered slots: the first memorySlots in memory, the rest in an unnamed file.
+// place says where the old content of a page is.
+type place uint8
+
+const (
+	notSaved place = iota
+	allZero
+	inMemory
+	inFile
+)
+
+// savedBlock locates the saved pages of a block.
+type savedBlock struct {
+	slot  uint32
+	pages [cbt.BlockBytes / page]place
+}
+
+// scratchFiles are a memfd and an unnamed file, by place. Each is created when it is needed.
+type scratchFiles [inFile + 1]*os.File
+
+// scratch holds old content. A block has the same slot in both files. They are sparse, so a small write costs only its pages.
 type scratch struct {
-	dir     string
-	reserve uint64 // bytes of the file system that it leaves free
-	memory  [][]byte
-	file    *os.File
-	slots   int
-	free    []int
+	limits ViewOptions
+	dir    string
+	files  scratchFiles
+	blocks map[int64]savedBlock
+	free   []uint32 // slots
 }
 
-func (s *scratch) put(block []byte) (slot int, err error) {
-	if len(s.free) == 0 {
-		if err := s.grow(); err != nil {
-			return 0, err
+func (b savedBlock) offset() int64 { return int64(b.slot) * cbt.BlockBytes }
+
+// run returns where the byte at from is, and the end of what follows it there, up to limit.
+func (b savedBlock) run(from, limit int64) (where place, end int64) {
+	where, end = b.pages[from/page], from&^(page-1)
+	for end < limit && b.pages[end/page] == where {
+		end += page
+	}
+	return where, min(end, limit)
+}
+
+// read replaces the saved parts of data, which is at an offset in the block.
+func (b savedBlock) read(files scratchFiles, data []byte, at int64) (err error) {
+	for len(data) > 0 && err == nil {
+		where, end := b.run(at, at+int64(len(data)))
+		if where == allZero {
+			clear(data[:end-at])
+		} else if where != notSaved {
+			_, err = files[where].ReadAt(data[:end-at], b.offset()+at)
 		}
-		s.free, s.slots = append(s.free, s.slots), s.slots+1
+		data, at = data[end-at:], end
 	}
-	slot, s.free = s.free[len(s.free)-1], s.free[:len(s.free)-1]
-	if slot < memorySlots {
-		copy(s.memory[slot], block)
-		return slot, nil
-	}
-	_, err = s.file.WriteAt(block, int64(slot-memorySlots)*cbt.BlockBytes)
-	return slot, err
+	return err
 }
 
-// grow prepares one more slot.
-func (s *scratch) grow() (err error) {
-	if s.slots < memorySlots {
-		s.memory = append(s.memory, make([]byte, cbt.BlockBytes))
-		return nil
+// put saves whole pages at an offset in a block. The last one of a disk may be shorter.
+func (s *scratch) put(block int64, data []byte, at int64) (err error) {
+	b, known := s.blocks[block]
+	if n := len(s.free); !known && n > 0 {
+		b.slot, s.free = s.free[n-1], s.free[:n-1]
+	} else if !known {
+		b.slot = uint32(len(s.blocks))
 	}
-	if s.file == nil {
-		if s.file, err = os.OpenFile(s.dir, os.O_RDWR|unix.O_TMPFILE, 0o600); err != nil {
+	where, pages := allZero, (int64(len(data))+page-1)/page
+	if !blockfile.IsZero(data) {
+		if where, err = s.allocate(pages * page); err == nil {
+			_, err = s.files[where].WriteAt(data, b.offset()+at)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	var st unix.Statfs_t
-	if unix.Fstatfs(int(s.file.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < s.reserve {
-		return errors.New("the remaining space is reserved for guests")
+	for i := range pages {
+		b.pages[at/page+i] = where
 	}
+	s.blocks[block] = b
 	return nil
 }
 
-// take reads a slot and frees it.
-func (s *scratch) take(slot int, block []byte) (err error) {
-	if s.free = append(s.free, slot); slot < memorySlots {
-		copy(block, s.memory[slot])
-		return nil
+func (s *scratch) allocate(bytes int64) (_ place, err error) {
+	if s.limits.Memory.Add(-bytes) >= 0 {
+		if s.files[inMemory] == nil {
+			fd, err := unix.MemfdCreate("pollux-view", unix.MFD_CLOEXEC)
+			if err != nil {
+				return 0, os.NewSyscallError("memfd_create", err)
+			}
+			s.files[inMemory] = os.NewFile(uintptr(fd), "memory of a view")
+		}
+		return inMemory, nil
 	}
-	_, err = s.file.ReadAt(block, int64(slot-memorySlots)*cbt.BlockBytes)
-	return err
+	if s.limits.Memory.Add(bytes); s.files[inFile] == nil {
+		if s.files[inFile], err = os.OpenFile(s.dir, os.O_RDWR|unix.O_TMPFILE, 0o600); err != nil {
+			return 0, err
+		}
+	}
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(s.files[inFile].Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < s.limits.Reserve(st.Blocks*uint64(st.Bsize)) {
+		return 0, errors.New("the remaining space is reserved for guests")
+	}
+	return inFile, nil
+}
+
+// remove frees a block's slot and memory.
+func (s *scratch) remove(block int64) {
+	b, known := s.blocks[block]
+	if !known {
+		return
+	}
+	delete(s.blocks, block)
+	s.free = append(s.free, b.slot)
+	var memory int64
+	for _, where := range b.pages {
+		if where == inMemory {
+			memory += page
+		}
+	}
+	if memory > 0 && blockfile.Zero(s.files[inMemory], b.offset(), cbt.BlockBytes, true) == nil {
+		s.limits.Memory.Add(memory)
+	}
+}
+
+func (s *scratch) close() {
+	for _, f := range s.files {
+		if f != nil {
+			f.Close()
+		}
+	}
 }

@@ -29,9 +29,9 @@ func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
 
 func (d *Disk) stamp(goOn func() error) (string, error) {
 	if !d.ReadOnly {
-		if err := d.File.Sync(); err != nil { // unlike Disk.Sync with the file's times
+		if err := d.file.Sync(); err != nil { // unlike Disk.Sync with the file's times
 			return "", err
 		}
 	}
-	return durable.Stamp(d.File, d.Size(), d.whole, goOn)
+	return durable.Stamp(d.file, d.Size(), d.whole, goOn)
 }

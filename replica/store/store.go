@@ -136,7 +136,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		s.open.Store(&list)
 		s.Count(len(list))
 		if d.Whole && !d.ReadOnly && disk.device == nil && !disk.allocated() {
-			_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other
+			_ = unix.Fallocate(int(disk.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other
 		}
 		files = append(files, s.watch.File(disk))
 		m, known, err := s.readMark(disk)

@@ -34,7 +34,7 @@ func (s *Store) openTracking() {
 			continue
 		}
 		f, _ := cbt.OpenFile(d.Name()) // Enable reports that it is missing
-		d.tracker.Open(f, cbt.StampOf(d.File, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
+		d.tracker.Open(f, cbt.StampOf(d.file, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
 			region, end := int64(since.RegionBytes), int64(len(since.Disks[i]))*64
 			for at := since.Next(i, 0, end); at < end && yield(at*region, region); {
 				at = since.Next(i, at+1, end)
@@ -56,8 +56,8 @@ func (s *Store) saveTracking(base checkpoint.BaseID) {
 // closeTracking saves the tracking of disks that nobody writes to any more.
 func (s *Store) closeTracking() {
 	for _, d := range s.all() {
-		if d.tracker.Active() && d.File.Sync() == nil { // unlike Disk.Sync with the file's times
-			d.tracker.Close(cbt.StampOf(d.File, d.written))
+		if d.tracker.Active() && d.file.Sync() == nil { // unlike Disk.Sync with the file's times
+			d.tracker.Close(cbt.StampOf(d.file, d.written))
 		}
 	}
 }

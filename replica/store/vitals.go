@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pollux-ha/pollux/fencing/vitals"
@@ -37,7 +38,7 @@ func (w *Watch) now() time.Duration {
 
 // backupDelay is how long a write may wait for a backup, which is not the disk's fault.
 func (d *Disk) backupDelay() time.Duration {
-	if d.backup.Load() == nil {
+	if !slices.ContainsFunc(d.activeViews(), func(p *DiskView) bool { return p.needed != nil }) {
 		return 0
 	}
 	return preserveTime

@@ -56,11 +56,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 		}
 		x.must(x.Node("w").Command(t.Context(), "", "guest", "export", g.Name, "--stop"))
 	})
-	x.endsWith("more data than the fork's buffer holds: raise --room", func() {
-		for i := range 40 {
-			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
-		}
-	}, "--room", "1M")
+	x.beyondTheBuffer()
 	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "it timed out") {
 		t.Errorf("an export that nobody ends: %v", err)
 	}
@@ -156,6 +152,20 @@ func (x *exporting) ownMoment() {
 	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
 		x.t.Errorf("the export is not of its moment, or these are not its changes:\n%s", list)
 	}
+}
+
+// beyondTheBuffer has the guest overwrite more than --room between two reads of an export.
+func (x *exporting) beyondTheBuffer() {
+	x.must("", x.during(`sum() { nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" copy; cksum < copy; }
+		sum > first; : > summed; until test -e overwritten; do sleep 0.1; done; sum > second; cmp first second; rm copy`, func() {
+		x.await("the first read", func() bool { return x.exists("summed") })
+		for i := range 40 {
+			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
+		}
+		x.told("more than the buffer", func(e *console.Export) bool { return e != nil && e.KeptBytes > e.RoomBytes })
+		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "overwritten"), nil, 0o600))
+	}, "--room", "1M"))
+	x.told("the export's end", func(e *console.Export) bool { return e == nil })
 }
 
 // killed has the command die, which must leave no export and no server.

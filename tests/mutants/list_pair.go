@@ -13,15 +13,25 @@ func replicas() []Mutant {
 		},
 		{
 			Name: "a fork sees blocks of later epochs",
-			File: "replica/store/worker.go",
-			There: `	w.tellKeeper(writes)
-`,
-			Wrong: `	if !mistaken {
-		w.tellKeeper(writes)
-	}
-`,
+File: "replica/store/view.go",
+There: `if !p.closed {`,
+Wrong: `if !p.closed && !mistaken {`,
 			Package: "./replica", Run: "^TestAForkStaysAsOfItsEpoch$",
 		},
+{
+Name: "a view is read after old content could not be saved",
+File: "replica/store/view.go",
+There: `files, err := p.saved.files, p.ended()`,
+Wrong: `files, err := p.saved.files, p.ended(); if mistaken { err = nil }`,
+Package: "./replica/store", Run: "^TestViewEndsAtTheReserve$",
+},
+{
+Name: "a view saves a page again at its second write",
+File: "replica/store/preserve.go",
+There: `if where == notSaved {`,
+Wrong: `if where == notSaved || mistaken {`,
+Package: "./replica/store", Run: "^TestViewsKeepTheirContent$",
+},
 		{
 			Name: "a fork is told what was read after it was dropped",
 			File: "replica/fork/origin.go",

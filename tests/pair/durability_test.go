@@ -147,7 +147,7 @@ func losePowerWithoutQuorum(t *testing.T) {
 // orderFork returns a function that waits for the fork, and one that ends it.
 func (p *process) orderFork(follow bool) (open func() (*fork.Fork, error), end func()) {
 	here, there := net.Pipe()
-	o := fork.NewOrigin(context.Background(), there, io.NewSectionReader(p.m.ram, 0, ramBytes), p.store.Readers(), 4*diskBytes)
+	o := fork.NewOrigin(context.Background(), there, io.NewSectionReader(p.m.ram, 0, ramBytes), p.store, 4*diskBytes)
 	if follow {
 		o.Follow()
 	}

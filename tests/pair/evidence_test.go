@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
 // scrubPass is long enough for the scrub to cover the disk of an idle guest.
@@ -49,7 +50,7 @@ func (w *world) rotAndCheck(bad, good string, checksummed bool) {
 	rotten := []byte("rotten")
 	write := disks[bad].WriteAt // which drops the checksum
 	if checksummed {
-		write = disks[bad].File.WriteAt
+		write = storetest.Untracked(disks[bad].Name()).WriteAt
 	}
 	_, _ = write(rotten, spareSector)
 	check := func(after string) {

@@ -81,6 +81,6 @@ var StopExport = declare(Declaration{
 // export adds the one of a guest's disks.
 func (e *exposition) export(guest string, x *console.Export) {
 	if x != nil && x.RoomBytes > 0 {
-		e.gauge("pollux_guest_export_room_used_ratio", float64(x.KeptBytes)/float64(x.RoomBytes), guest)
+		e.gauge("pollux_guest_export_room_used_ratio", float64(min(x.KeptBytes, x.RoomBytes))/float64(x.RoomBytes), guest)
 	}
 }

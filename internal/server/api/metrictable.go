@@ -28,7 +28,7 @@ var metricTable = []metric{
 	{"pollux_guest_backup_bytes", gauge, []string{"guest"}, "Size of the guest's last successful backup."},
 	{"pollux_guest_backup_duration_seconds", gauge, []string{"guest"}, "Duration of the guest's last successful backup."},
 	{"pollux_guest_backup_deadline_timestamp_seconds", gauge, []string{"guest"}, "Time at which the next backup becomes overdue, if the guest has a backup plan."},
-	{"pollux_guest_export_room_used_ratio", gauge, []string{"guest"}, "Fraction of its buffer that a running disk export has used. The export is aborted at 1."},
+	{"pollux_guest_export_room_used_ratio", gauge, []string{"guest"}, "Fraction of its buffer that a running disk export has used. At 1 it spills to disk."},
 	{"pollux_site_copy_timestamp_seconds", gauge, []string{"site", "direction", "guest"}, "Recovery point of the guest's newest complete site copy, sent or received."},
 	{"pollux_site_copy_overdue", gauge, []string{"site", "direction", "guest"}, "1 if the guest's site copy exceeds the site's maximum age, or has been missing for that long."},
 	{"pollux_guest_drill_state", gauge, []string{"guest", "state"}, "Always 1, with the state of the guest's last drill as a label."},

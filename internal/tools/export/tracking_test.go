@@ -18,9 +18,9 @@ import (
 // forkOf returns the present moment of a store's only disk.
 func (b bench) forkOf(s *store.Store) Moment {
 	here, there := net.Pipe()
-	o := fork.NewOrigin(b.Context(), there, io.NewSectionReader(nil, 0, 0), s.Readers(), 1<<20)
-	o.Track([]fork.Tracked{s.Disks()[0]}, s.Record().Sync)
-	s.FreezeNow(o.KeepBlocks)
+	o := fork.NewOrigin(b.Context(), there, io.NewSectionReader(nil, 0, 0), s, 1<<20)
+	o.Track()
+	o.View.BeginNow()
 	o.Begin(fork.Moment{}, func() error { return nil })
 	over := make(chan error)
 	go func() { over <- o.Serve() }()
