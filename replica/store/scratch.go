@@ -84,7 +84,7 @@ func (s *scratch) put(block int64, data []byte, at int64) (err error) {
 		b.pages[at/page+i] = where
 	}
 	s.blocks[block] = b
-	return nil
+	return s.checkReserve() // also for zeros: the disk grows then
 }
 
 func (s *scratch) allocate(bytes int64) (_ place, err error) {
@@ -103,11 +103,16 @@ func (s *scratch) allocate(bytes int64) (_ place, err error) {
 			return 0, err
 		}
 	}
-	var st unix.Statfs_t
-	if unix.Fstatfs(int(s.files[inFile].Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < s.limits.Reserve(st.Blocks*uint64(st.Bsize)) {
-		return 0, errors.New("the remaining space is reserved for guests")
-	}
 	return inFile, nil
+}
+
+// checkReserve fails if guests need the space that the file takes.
+func (s *scratch) checkReserve() error {
+	var st unix.Statfs_t
+	if f := s.files[inFile]; f != nil && unix.Fstatfs(int(f.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < s.limits.Reserve(st.Blocks*uint64(st.Bsize)) {
+		return errors.New("the remaining space is reserved for guests")
+	}
+	return nil
 }
 
 // remove frees a block's slot and memory.

@@ -88,6 +88,10 @@ func TestViewSpillsOnlyOverwrittenData(t *testing.T) {
 	if used := info.Sys().(*syscall.Stat_t).Blocks * 512; used > 2*blocks*page {
 		t.Errorf("%d bytes were spilled for %d pages", used, blocks)
 	}
+	v.Disks[0].saved.limits.Reserve = func(uint64) uint64 { return math.MaxUint64 }
+	if x.write(1<<40, page); v.ctx.Err() == nil {
+		t.Error("the view keeps space that the growing disk needs")
+	}
 }
 
 func TestViewEndsAtTheReserve(t *testing.T) {
