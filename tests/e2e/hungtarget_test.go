@@ -85,6 +85,10 @@ func TestHungBackupTarget(t *testing.T) {
 
 	_, err = host.Command(t.Context(), "", "guest", "create", "second", "--kernel", "builtin:ledger", "--memory", "32M", "--hosts", host.Name, "--start")
 	must(err)
+	await("another guest to start", func() bool {
+		second, err := host.Client().Guest(t.Context(), "second")
+		return err == nil && second.State == "solo"
+	})
 	await("the backup to stop", func() bool {
 		_, err := host.Command(t.Context(), "", "backup", "stop", s.name)
 		return err == nil
