@@ -90,6 +90,39 @@ func TestRemoteBehavesLikeLocal(t *testing.T) {
 	}
 }
 
+func TestBatchedBlocks(t *testing.T) {
+	const block, blocks = 65552, 40
+	path, want := t.TempDir(), make([]byte, blocks*block)
+	rand.Read(want)
+	dir := must(Open(t.Context(), hostfile.Targets{}, path))
+	defer dir.Close()
+	f := must(dir.OpenFile("f", os.O_RDWR|os.O_CREATE, 0o600))
+	for data := range slices.Chunk(want, block) {
+		must(f.Write(data))
+	}
+	for _, at := range []int64{39 * block, 5, 5 + block, 6} {
+		rand.Read(want[at:][:block])
+		must(f.WriteAt(want[at:][:block], at))
+	}
+	must(0, f.Close())
+	r, got := must(dir.Open("f")), make([]byte, block)
+	defer r.Close()
+	for i := range int64(blocks) { // two interleaved readers
+		at := (i/2 + i%2*blocks/2) * block
+		if must(r.ReadAt(got, at)); !bytes.Equal(got, want[at:][:block]) {
+			t.Fatalf("the block at %d differs", at)
+		}
+	}
+	if n, err := r.ReadAt(got, blocks*block); n != 0 || err != io.EOF {
+		t.Errorf("at the end: %d, %v", n, err)
+	}
+	f = must(dir.OpenFile("f", os.O_RDWR, 0))
+	f.WriteAt(got, -1)
+	if must(f.Stat()); f.Sync() == nil || f.Close() == nil {
+		t.Error("the error of a collected write was lost")
+	}
+}
+
 // Opening a FIFO blocks like a hung server.
 func TestHungSession(t *testing.T) {
 	for name, limit := range map[string]*time.Duration{"timeout": &timeout, "cancelled": &gracePeriod} {

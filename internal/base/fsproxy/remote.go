@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
@@ -64,7 +63,7 @@ func (d *Remote) OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	if err != nil {
 		return nil, err
 	}
-	return &remoteFile{handle{d.session, r.N, filepath.Join(d.name, name)}}, nil
+	return &remoteFile{handle: handle{d.session, r.N, filepath.Join(d.name, name)}, readOnly: flag&(os.O_WRONLY|os.O_RDWR) == 0}, nil
 }
 
 func (d *Remote) Open(name string) (File, error) { return d.OpenFile(name, os.O_RDONLY, 0) }
@@ -102,34 +101,4 @@ func (f remoteFS) ReadDir(name string) (entries []fs.DirEntry, err error) {
 		entries = append(entries, fs.FileInfoToDirEntry(info))
 	}
 	return entries, err
-}
-
-type remoteFile struct{ handle }
-
-func (f *remoteFile) Stat() (fs.FileInfo, error) { return f.stat(request{Op: opStat}) }
-func (f *remoteFile) Sync() error                { return f.do(request{Op: opSync}) }
-func (f *remoteFile) Truncate(size int64) error  { return f.do(request{Op: opTruncate, Length: size}) }
-
-func (f *remoteFile) Seek(offset int64, whence int) (int64, error) {
-	r, err := f.ask(request{Op: opSeek, Offset: offset, Flag: whence})
-	return r.N, err
-}
-
-func (f *remoteFile) Read(p []byte) (int, error)               { return f.transfer(opRead, p, 0) }
-func (f *remoteFile) Write(p []byte) (int, error)              { return f.transfer(opWrite, p, 0) }
-func (f *remoteFile) ReadAt(p []byte, off int64) (int, error)  { return f.transfer(opReadAt, p, off) }
-func (f *remoteFile) WriteAt(p []byte, off int64) (int, error) { return f.transfer(opWriteAt, p, off) }
-
-func (f *remoteFile) transfer(op op, p []byte, offset int64) (n int, err error) {
-	for chunk := range slices.Chunk(p, maxData) {
-		var out []byte
-		if op == opWrite || op == opWriteAt {
-			out = chunk
-		}
-		r, err := f.call(request{Op: op, Handle: f.id, Offset: offset + int64(n), Length: int64(len(chunk))}, out, chunk)
-		if n += int(r.N); err != nil || int(r.N) < len(chunk) {
-			return n, err
-		}
-	}
-	return n, nil
 }

@@ -29,10 +29,11 @@ var (
 
 // session is the client's side of a connection.
 type session struct {
-	ctx     context.Context
-	path    string
-	unwatch func() bool
-	drained chan struct{} // closed when the helper has cleaned up after a failure
+	ctx       context.Context
+	path      string
+	unwatch   func() bool
+	drained   chan struct{} // closed when the helper has cleaned up after a failure
+	readahead readahead
 
 	mu      sync.Mutex // held during an operation
 	codec   *codec
