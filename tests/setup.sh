@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs what the demo or the tests need on a bare Debian machine, and only what is missing.
-# Usage: setup.sh go|demo|emulator|bench|bulk|test|parts|release|appliance|lab|night|model. Without root it says what to run and fails if the demo can't do without.
+# Usage: setup.sh go|demo|emulator|bench|bulk|test|parts|release|appliance|lab|night|v2v|model. Without root it says what to run and fails if the demo can't do without.
 set -eu
 
 missing=
@@ -164,13 +164,19 @@ lab)
 night)
 	night
 	;;
+v2v)
+	need guestfish guestfish
+	need virt-v2v-in-place virt-v2v
+	need nbdkit nbdkit
+	ls /boot/vmlinuz-* >/dev/null 2>&1 || missing="$missing linux-image-cloud-amd64" # for their appliance
+	;;
 model)
 	need spin spin
 	need gcc gcc
 	[ -e /usr/include/stdlib.h ] || missing="$missing libc6-dev"
 	;;
 *)
-	echo "usage: $0 go|demo|emulator|bench|bulk|test|parts|release|appliance|lab|night|model" >&2
+	echo "usage: $0 go|demo|emulator|bench|bulk|test|parts|release|appliance|lab|night|v2v|model" >&2
 	exit 2
 	;;
 esac

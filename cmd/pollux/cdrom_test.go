@@ -41,7 +41,7 @@ func TestDriveOptions(t *testing.T) {
 	if r, err := (&hardwareFlags{buses: []string{"1=nvme"}}).request(); err != nil || !slices.Equal(r.DiskBuses, []pact.Bus{"", "nvme"}) {
 		t.Errorf("%+v, %v", r, err)
 	}
-	for _, bad := range []string{"bus=sata", "bus"} {
+	for _, bad := range []string{"bus=scsi", "bus"} {
 		if _, err := parseDisk("size=1G," + bad); err == nil {
 			t.Errorf("%s is taken", bad)
 		}

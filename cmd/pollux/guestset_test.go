@@ -19,7 +19,7 @@ import (
 func TestSetAcceptsTheFlagsOfCreate(t *testing.T) {
 	const boot = "no Raft command changes what a guest boots from"
 	reasons := map[string]string{
-		"kernel": boot, "initrd": boot, "cmdline": boot, "firmware": boot, "test": "fixed at creation: it waives the confirmation of faults",
+		"kernel": boot, "initrd": boot, "cmdline": boot, "test": "fixed at creation: it waives the confirmation of faults",
 		"disk": "--add-disk, --remove-disk, --disk-size and --disk-bus", "net": "--add-net, --remove-net, --bridge and --cable", "start": "an action: guest start",
 	}
 	p := &program{}

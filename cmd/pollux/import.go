@@ -19,13 +19,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/drivers"
 )
 
 // imported is what `guest import` answers with.
 type imported struct {
-	Guest *console.Guest `json:"guest"`
-	Left  []domain.Left  `json:"left_out"`
+	Verdict string         `json:"verdict"`
+	Guest   *console.Guest `json:"guest"`
+	Left    []domain.Left  `json:"left_out"`
 }
 
 // importer is the command line of "guest import".
@@ -40,8 +40,11 @@ type importer struct {
 	firmware string
 	// virtioWin is an ISO with drivers.
 	virtioWin string
-	// diskBus is that of all disks.
-	diskBus diskBus
+	// diskBus and netModel are those of all disks and NICs; empty: the import chooses.
+	diskBus  diskBus
+	netModel string
+	bootDisk string
+	convert  bool
 	// identity is what the options say of it.
 	identity pact.Identity
 	// settings count where given says that the command line has them.
@@ -51,9 +54,11 @@ type importer struct {
 	start    bool
 	dryRun   bool
 
-	folder  string         // of the description
-	windows bool           // runs in the machine
-	host    *config.Config // this host's; nil: it has none
+	oldCluster bool           // see devices.Facts
+	noSandbox  error          // see move
+	folder     string         // of the description
+	windows    bool           // runs in the machine
+	host       *config.Config // this host's; nil: it has none
 }
 
 func (p *program) guestImportCommand() *cobra.Command {
@@ -69,10 +74,11 @@ func (p *program) guestImportCommand() *cobra.Command {
   Proxmox             the output of "qm config NUMBER", next to copies of the disks
 
 Shut down the source VM first. Its disks are converted to raw disks on this host, where the guest first starts. The
-source images are not modified. Windows needs disk and NIC drivers, which --virtio-win installs.
+source images are not modified. The guest gets virtio devices if it has or gets drivers for them, and otherwise SATA
+disks and e1000 NICs. "pollux guest set" changes that later.
 
-The command first prints the guest's configuration and all differences from the source VM. --dry-run stops there, and
-needs neither a daemon nor KVM.`,
+The command first prints a verdict, what you must do, and what differs from the source VM. --dry-run stops there,
+and needs neither a daemon nor KVM.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return p.importGuest(cmd, args[0], args[1], &o)
@@ -89,7 +95,10 @@ needs neither a daemon nor KVM.`,
 	f.StringVar(&o.kernel, "kernel", "", "boot this kernel with the description's initrd and command line, for disks without a boot loader")
 	f.StringVar(&o.firmware, "firmware", "", "boot with uefi or bios (default: from the source VM)")
 	virtioWinFlag(f, &o.virtioWin)
-	f.Var(&o.diskBus, "disk-bus", "disk bus: virtio, or nvme, for which Windows has a built-in driver")
+	f.Var(&o.diskBus, "disk-bus", "disk bus: virtio, sata or nvme (default: by the guest's drivers)")
+	f.StringVar(&o.netModel, "net-model", "", "NIC model: virtio or e1000 (default: by the guest's drivers)")
+	f.StringVar(&o.bootDisk, "boot-disk", "", "disk to boot from, by its name in the description (default: the source VM's)")
+	f.BoolVar(&o.convert, "convert", false, "adapt the imported copy of Linux to virtio with virt-v2v")
 	o.settings.importFlags(f)
 	o.given = f.Changed
 	identityFlags(f, &o.identity)
@@ -124,6 +133,11 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		return err
 	}
 	o.folder = filepath.Dir(path)
+	c := p.client()
+	if o.host != nil {
+		status, err := c.Status(ctx)                                      // check reports an error
+		o.oldCluster = err == nil && status.Level > 0 && status.Level < 5 // until level 5
+	}
 	move, err := o.plan(ctx, d, archive)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -132,14 +146,13 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		move.manifest = strings.TrimSuffix(path, ext) + ".mf"
 	}
 	// All that can be refused is, before anything is read.
-	c := p.client()
 	g, err := o.check(cmd, c, name, move)
 	if err != nil {
 		return err
 	}
 	if o.dryRun {
 		warn(cmd, g.Warnings)
-		return p.write(cmd.OutOrStdout(), &imported{Guest: g, Left: move.left}, func(w io.Writer) { move.show(w, name) })
+		return p.write(cmd.OutOrStdout(), &imported{Verdict: move.verdict(), Guest: g, Left: move.notes()}, func(w io.Writer) { move.show(w, name) })
 	}
 	if move.refused != nil {
 		return fmt.Errorf("%s: %w", path, move.refused)
@@ -147,6 +160,7 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 	if p.output == formatTable {
 		move.show(cmd.OutOrStdout(), name)
 	}
+	shown := move.notes()
 	made, err := importDisks(ctx, cmd.ErrOrStderr(), o.host.GuestDir(name), move, func() error {
 		return stillPossible(ctx, c, console.CreateRequest{Name: name, Spec: move.spec, DryRun: true})
 	})
@@ -163,8 +177,8 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		return err
 	}
 	warn(cmd, g.Warnings)
-	return p.write(cmd.OutOrStdout(), &imported{Guest: g, Left: append(move.left, move.done...)}, func(w io.Writer) {
-		showLeft(w, "DRIVERS", move.done)
+	return p.write(cmd.OutOrStdout(), &imported{Verdict: move.verdict(), Guest: g, Left: move.notes()}, func(w io.Writer) {
+		move.showNotes(w, slices.DeleteFunc(move.notes(), func(l domain.Left) bool { return slices.Contains(shown, l) }))
 		fmt.Fprintln(w, describeGuest(g))
 	})
 }
@@ -195,7 +209,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 			g, err := c.Create(ctx, console.CreateRequest{Name: name, Spec: asked, DryRun: true})
 			var refused *console.Error
 			if o.dryRun && errors.As(err, &refused) && refused.Code == console.CodeRefused { // by its hosts as they are now, as where one has no KVM
-				m.leave("the cluster's hosts", "%s", refused.Message)
+				m.ask("the cluster's hosts", "%s", refused.Message)
 				return m.guest(name), nil
 			}
 			if err == nil && o.dryRun {
@@ -307,14 +321,11 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 	if err := diskimage.Fits(ctx, dir, some); err != nil {
 		return nil, err
 	}
-	var medium *drivers.Medium
-	var change *drivers.Change
-	if m.virtioWin != "" {
-		if medium, err = drivers.Open(ctx, m.virtioWin); err != nil {
-			return nil, err
-		}
-		defer medium.Close()
+	adapter, err := m.newAdaptation(ctx, stderr)
+	if err != nil {
+		return nil, err
 	}
+	defer adapter.close()
 	ready := make([]*diskimage.Prepared, len(images))
 	defer func() {
 		for _, d := range ready {
@@ -327,17 +338,20 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		if images[i].Image != "" {
 			ready[i], err = importDisk(ctx, stderr, i, images[i])
 		}
-		if i == 0 && medium != nil && err == nil { // a refusal need not wait for the other disks
-			if change, err = medium.Prepare(ctx, ready[0].Disk()); err != nil {
-				err = fmt.Errorf("disk 0: %w", err)
-			}
+		if err == nil {
+			err = adapter.add(ctx, ready[i])
 		}
+	}
+	if err == nil {
+		err = adapter.adapt(ctx)
 	}
 	if err == nil {
 		err = possible()
 	}
-	if err == nil && change != nil {
-		m.done, err = change.Told, ready[0].Change(change.Apply)
+	for i, d := range ready {
+		if err == nil && d != nil {
+			err = d.Change(adapter.disks[i].Apply)
+		}
 	}
 	if err != nil {
 		if slices.ContainsFunc(ready, (*diskimage.Prepared).Stays) {

@@ -4,15 +4,84 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 )
 
+func moveToFront[T any](list []T, i int) {
+	first := list[i]
+	copy(list[1:], list[:i])
+	list[0] = first
+}
+
+// putFirst applies --boot-disk.
+func putFirst(m *move, d *domain.Domain, name string) error {
+	if name == "" {
+		return nil
+	}
+	var names []string
+	for i, k := range d.Disks {
+		if names = append(names, k.Name); k.Name == name {
+			moveToFront(d.Disks, i)
+			m.forget(domain.BootOrder)
+			m.leave(domain.BootOrder, "%s becomes the guest's first disk, as requested", name)
+			return nil
+		}
+	}
+	return usagef("--boot-disk %s: no such disk; the source VM has %s", name, plain.Text(strings.Join(names, ", ")))
+}
+
+// findBootDisk puts another disk first if that can boot and the description's first one cannot. UEFI tries all disks, so there it only
+// matters for Windows, whose drivers go to the first.
+func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware string) {
+	uefi := firmware == pact.FirmwareUEFI || firmware == "" && d.Firmware
+	if m.spec.Kernel != "" || len(m.images) < 2 || uefi && d.System != domain.Windows {
+		return
+	}
+	best, bestRank := 0, diskimage.NoBootCode
+	for i := 0; i < len(m.images) && bestRank < diskimage.ActiveBootCode; i++ {
+		rank := diskimage.NoBootCode
+		switch boot := m.images[i].boot(ctx); {
+		case boot == "" && i > 0:
+		case boot == "", uefi && boot == diskimage.BootsBoth, boot == diskimage.BootsEFI && (uefi || i == 0 && firmware == ""):
+			rank = diskimage.ActiveBootCode
+		case !uefi:
+			rank = m.images[i].bootCode(ctx)
+		}
+		if rank > bestRank {
+			best, bestRank = i, rank
+		}
+		if i == 0 && d.Disks[0].Boots && rank != diskimage.NoBootCode {
+			return
+		}
+	}
+	if best > 0 {
+		m.forget(domain.BootOrder)
+		m.leave(domain.BootOrder, "%s becomes the guest's first disk, because it is bootable and %s is not; --boot-disk overrides this", m.images[best].name, m.images[0].name)
+		moveToFront(m.images, best)
+		moveToFront(m.spec.Disks, best)
+	}
+}
+
+// bootCode assumes the best of a disk that can't be seen before it is read.
+func (from image) bootCode(ctx context.Context) diskimage.BootCode {
+	if from.source == "" {
+		return diskimage.NoBootCode
+	}
+	code, err := diskimage.FindBootCode(ctx, from.source, diskimage.Options{Format: from.format, Member: from.member})
+	if err != nil {
+		return diskimage.ActiveBootCode
+	}
+	return code
+}
+
 // planBoot chooses the firmware of a guest that boots no kernel: the one that was asked for, or else that of the source VM.
 func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
-	m.left = slices.DeleteFunc(m.left, func(l domain.Left) bool { return l.What == domain.BIOSBoot })
+	m.forget(domain.BIOSBoot)
 	switch {
 	case asked != "":
 		m.spec.Firmware = asked
@@ -21,7 +90,7 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 		m.spec.Firmware = pact.FirmwareUEFI
 	case m.images[0].boot(ctx) == diskimage.BootsEFI: // as where an exporter has left the firmware out
 		m.spec.Firmware = pact.FirmwareUEFI
-		m.leave(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI, from EFI/BOOT/BOOTX64.EFI", m.images[0].name)
+		m.leave(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI", m.images[0].name)
 	default:
 		m.spec.Firmware = pact.FirmwareBIOS
 	}
@@ -61,9 +130,12 @@ func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 				return nil
 			}
 		}
+	case m.spec.Firmware == pact.FirmwareBIOS && m.images[0].bootCode(ctx) == diskimage.NoBootCode:
+		m.doubtful = true
+		m.ask("boot disk", "disk %s has no BIOS boot code: choose another with --boot-disk, or install a boot loader", m.images[0].name)
 	}
 	if why != nil {
-		m.leave("firmware", "%v", why)
+		m.ask("firmware", "%v", why)
 	}
 	return why
 }

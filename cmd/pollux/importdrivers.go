@@ -7,13 +7,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/drivers"
 )
 
 func virtioWinFlag(f *pflag.FlagSet, iso *string) {
 	f.StringVar(iso, "virtio-win", "", "virtio-win ISO image from which to install disk and network drivers into the imported Windows")
 }
+
+// plannedDrivers is the subject of the note that the outcome of the installation replaces.
+const plannedDrivers = "drivers"
 
 // planDrivers has the first disk get drivers from an ISO, if one is named.
 func (m *move) planDrivers(iso string) error {
@@ -26,8 +28,8 @@ func (m *move) planDrivers(iso string) error {
 	if err := drivers.Check(iso); err != nil {
 		return fmt.Errorf("--virtio-win: %w", err)
 	}
-	m.virtioWin, m.left = iso, domain.WithDiskDriver(m.left)
-	m.leave("drivers", "drivers from %s are installed on disk %s after it is imported. Compatibility with its Windows is checked only then", iso, m.images[0].name)
+	m.virtioWin = iso
+	m.leave(plannedDrivers, "drivers from %s are installed on disk %s after it is imported. Compatibility with its Windows is checked only then", iso, m.images[0].name)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 )
@@ -100,7 +102,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 				steps = append(steps, o.diskStep(len(steps), d, target))
 				size := "SIZE"
 				if i, err := diskimage.Look(ctx, d, ""); err == nil {
-					size = fmt.Sprint(i.SizeBytes)
+					size = fmt.Sprint(i.SizeBytes, ",physical-block=", cmp.Or(i.PhysicalBlock, pact.SectorBytes))
 				}
 				if boot, err := diskimage.FindBoot(ctx, d, diskimage.Options{}); err == nil && boot == diskimage.BootsNoEFI && len(steps) == 1 {
 					bios = d + " has no EFI partition, so it boots with a BIOS"

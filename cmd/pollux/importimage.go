@@ -61,7 +61,10 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	}
 	o := importer{
 		host: &config.Config{Bridges: job.Bridges}, bridges: map[string]string{}, virtioWin: job.DriverFile, diskBus: diskBus(job.Options.DiskBus),
-		given: func(string) bool { return false },
+		given: func(string) bool { return false }, netModel: string(job.Options.NICModel), oldCluster: job.OldCluster,
+	}
+	if job.NoFUSE {
+		o.noSandbox = errors.New("the host has no /dev/fuse")
 	}
 	plan := &images.ImportPlan{SourceNetworks: []string{}, Changes: []string{}}
 	source := d.Nets
@@ -86,8 +89,12 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	if err != nil {
 		return nil, err
 	}
-	plan.Spec = m.spec
-	for _, l := range merged(m.left) {
+	plan.Spec, plan.Verdict = m.spec, m.verdict()
+	actions, changes := splitNotes(m.notes())
+	for _, l := range actions {
+		plan.Actions = append(plan.Actions, l.What+": "+l.Why)
+	}
+	for _, l := range changes {
 		plan.Changes = append(plan.Changes, l.What+": "+l.Why)
 	}
 	return plan, nil

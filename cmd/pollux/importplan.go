@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 )
@@ -28,9 +28,18 @@ type move struct {
 	// manifest may be a file with the digests of the images; empty: there is none beside them.
 	manifest string
 	left     []domain.Left
-	// virtioWin is the ISO whose drivers the first disk gets; empty: none. done is what came of that.
+	// virtioWin is the ISO whose drivers the first disk gets; empty: none.
 	virtioWin string
-	done      []domain.Left
+	// convert allows virt-v2v.
+	convert bool
+	// noSandbox says why no program can look into the disks.
+	noSandbox error
+	facts     devices.Facts
+	choice    devices.Choice
+	// adapted says that the choice takes the disks' contents into account.
+	adapted bool
+	// doubtful says that no boot loader was found.
+	doubtful bool
 	// refused is why the guest would never boot. A dry run only tells it.
 	refused error
 	// progress is told how far the conversion of a disk is; nil: only a terminal is.
@@ -39,14 +48,25 @@ type move struct {
 
 // image is where a disk of the guest comes from.
 type image struct {
-	name   string // of the disk, in the description
-	source string // a file; empty: the disk begins empty
-	member string // the name in source, where that is an OVA
-	format diskimage.Format
+	name    string // of the disk, in the description
+	source  string // a file; empty: the disk begins empty
+	member  string // the name in source, where that is an OVA
+	format  diskimage.Format
+	device  string // its name in the source VM, if known
+	foreign bool   // it is not on virtio there
 }
 
 func (m *move) leave(what, why string, a ...any) {
 	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
+}
+
+func (m *move) forget(what string) {
+	m.left = slices.DeleteFunc(m.left, func(l domain.Left) bool { return l.What == what })
+}
+
+// ask notes something that the user has to do.
+func (m *move) ask(what, why string, a ...any) {
+	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true})
 }
 
 // plan makes a guest's spec out of a description, and says where its disks come from.
@@ -62,17 +82,20 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	if o.kernel != "" {
 		m.spec.Kernel = o.kernel
 	}
+	if err := putFirst(m, d, o.bootDisk); err != nil {
+		return nil, err
+	}
 	if err := o.planDisks(ctx, m, d.Disks, archive); err != nil {
 		return nil, err
+	}
+	if o.bootDisk == "" {
+		m.findBootDisk(ctx, d, o.firmware)
 	}
 	m.planBoot(ctx, d, o.firmware)
 	if err := o.settings.over(&m.spec, o.given); err != nil {
 		return nil, err
 	}
 	m.refused = m.checkBoot(ctx, d)
-	if pact.Bus(o.diskBus) == pact.BusNVMe {
-		m.left = d.OnNVMe(m.left)
-	}
 	if err := m.planDrivers(o.virtioWin); err != nil {
 		return nil, err
 	}
@@ -80,6 +103,9 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 		if err := o.planNet(m, i, n); err != nil {
 			return nil, fmt.Errorf("NIC %d: %w", i, err)
 		}
+	}
+	if err := o.planDevices(m, d); err != nil {
+		return nil, err
 	}
 	if err := o.settings.table.apply(&m.spec); err != nil {
 		return nil, err
@@ -129,7 +155,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		}
 	}
 	for i, k := range disks {
-		from := image{name: k.Name, source: k.Source}
+		from := image{name: k.Name, source: k.Source, device: k.Device, foreign: k.Foreign}
 		file, given := o.images[k.Name]
 		var err error
 		switch {
@@ -140,7 +166,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			if i == 0 && m.spec.Kernel == "" {
 				return fmt.Errorf("the source VM boots from disk %s, which cannot be read from this host: %s", k.Name, how)
 			}
-			m.leave("disk "+k.Name, "%s", how)
+			m.ask("disk "+k.Name, "%s", how)
 			continue
 		case archive != "" && k.Source != "":
 			from.source, from.member = archive, k.Source
@@ -161,7 +187,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			case err != nil:
 				return fmt.Errorf("disk %s: %w", k.Name, err)
 			default:
-				size = found.SizeBytes
+				size, k.PhysicalBlock = found.SizeBytes, cmp.Or(k.PhysicalBlock, found.PhysicalBlock)
 			}
 			for _, n := range found.Notes {
 				m.leave("disk "+k.Name, "%s", n)
@@ -174,10 +200,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		if len(m.spec.Disks) == pact.MaxDisks { // before thousands are looked at
 			return usagef("the source VM has %d disks, but a guest can have at most %d", len(disks), pact.MaxDisks)
 		}
-		if here := diskName(len(m.spec.Disks), pact.Bus(o.diskBus)); strings.HasPrefix(k.Device, "vd") && k.Device != here {
-			m.leave("disk "+k.Name+": device name", "Linux names it /dev/%s in the guest: mount file systems by UUID", here)
-		}
-		disk := pact.DiskSpec{Bus: pact.Bus(o.diskBus), ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: k.PhysicalBlock}
+		disk := pact.DiskSpec{ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: cmp.Or(k.PhysicalBlock, k.LogicalBlock, pact.SectorBytes)}
 		logical, _ := disk.Blocks()
 		disk.SizeBytes = (size + uint64(logical) - 1) / uint64(logical) * uint64(logical)
 		if err := disk.CheckBlocks(); err != nil {
@@ -258,7 +281,7 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		if !o.dryRun && !errors.Is(err, fs.ErrNotExist) {
 			return usagef("%w. Map it to a bridge: %s", err, plain.Shell("--bridge", n.Network+"=BRIDGE"))
 		}
-		m.leave(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", plain.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.ask(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", plain.Shell("--bridge", n.Network+"=BRIDGE"))
 	}
 	mac, given := o.macs[strconv.Itoa(number)]
 	if !given {
@@ -277,95 +300,26 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", pact.MinMTU, pact.MaxMTU)
 		nic.MTU = 0
 	}
-	if here := cardName(len(m.spec.Nets)); n.Device != here && !o.windows {
+	m.facts.ForeignNIC, m.facts.VirtioNIC = m.facts.ForeignNIC || n.Foreign, m.facts.VirtioNIC || !n.Foreign
+	if !o.windows && !o.oldCluster && m.spec.Firmware != "" {
+		nic.SlotNumber = slotNumber(n.Device, m.spec.Nets)
+	}
+	if here := cardName(len(m.spec.Nets), nic); n.Device != here && !o.windows {
 		home := ""
 		if n.Device != "" {
 			home = ", but " + n.Device + " in the source VM"
 		}
-		m.leave(what+": interface name", "most Linux systems name it %s in the guest%s: update configuration that uses the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
+		m.ask(what+": interface name", "most Linux systems name it %s in the guest%s: update configuration that uses the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
 	}
 	m.spec.Nets = append(m.spec.Nets, nic)
 	return nil
 }
 
-// diskName is what Linux calls a disk of a guest that has all on one bus.
-func diskName(number int, bus pact.Bus) string {
-	if bus == pact.BusNVMe {
-		return fmt.Sprintf("nvme%dn1", number)
+// slotNumber is the one with which a NIC keeps its interface name; 0: there is none.
+func slotNumber(name string, others []pact.NetSpec) int {
+	slot, err := strconv.Atoi(strings.TrimPrefix(name, "ens"))
+	if err != nil || slot < pact.MinSlotNumber || slot > pact.MaxSlotNumber || slices.ContainsFunc(others, func(n pact.NetSpec) bool { return n.SlotNumber == slot }) {
+		return 0
 	}
-	return "vd" + string(rune('a'+number%26))
-}
-
-// cardName is what Linux with systemd calls a guest's network card: the cards have the first places on the PCI bus.
-func cardName(number int) string { return fmt.Sprintf("enp0s%d", number+1) }
-
-// show tells a person what the guest gets, and what is different there.
-func (m *move) show(w io.Writer, name string) {
-	s := m.spec
-	boots := "disk (" + strings.ToUpper(s.Firmware) + ")"
-	if s.Trust.SecureBoot || s.Trust.TPM {
-		boots += ", with " + s.Trust.Words()
-	}
-	if s.Kernel != "" {
-		boots = "kernel " + s.Kernel
-	}
-	table(w, [][]string{{"GUEST", "MEMORY", "VCPUS", "BOOTS FROM"}, {name, bytesText(s.MemoryBytes), strconv.Itoa(s.CPUs), boots}})
-	if len(s.Disks) > 0 {
-		fmt.Fprintln(w)
-		rows := [][]string{{"DISK", "SIZE", "IN THE GUEST", "IMAGE"}}
-		for i, k := range s.Disks {
-			from := m.images[i]
-			image := from.source
-			switch {
-			case image == "":
-				image = "none (empty disk)"
-			case from.member != "":
-				image += ": " + from.member
-			}
-			rows = append(rows, []string{from.name, bytesText(k.SizeBytes), "/dev/" + diskName(i, k.Bus), image})
-		}
-		table(w, rows)
-	}
-	if len(s.Nets) > 0 {
-		fmt.Fprintln(w)
-		rows := [][]string{{"NIC", "MTU", "IN THE GUEST", "BRIDGE"}}
-		for i, n := range s.Nets {
-			mtu := ""
-			if n.MTU != 0 {
-				mtu = strconv.Itoa(n.MTU)
-			}
-			rows = append(rows, []string{n.MAC, mtu, cardName(i), n.Network()})
-		}
-		table(w, rows)
-	}
-	fmt.Fprintln(w)
-	showLeft(w, "CHANGED OR OMITTED", m.left)
-}
-
-// showLeft prints a table and an empty line, if there is something to tell.
-func showLeft(w io.Writer, title string, left []domain.Left) {
-	if len(left) == 0 {
-		return
-	}
-	rows := [][]string{{title, "EXPLANATION"}}
-	for _, l := range merged(left) {
-		rows = append(rows, []string{l.What, l.Why})
-	}
-	table(w, rows)
-	fmt.Fprintln(w)
-}
-
-// merged tells what has the same reason in one line.
-func merged(left []domain.Left) (out []domain.Left) {
-	at := map[string]int{}
-	for _, l := range left {
-		i, ok := at[l.Why]
-		if !ok || len(out[i].What)+len(l.What) > 60 {
-			at[l.Why] = len(out)
-			out = append(out, l)
-			continue
-		}
-		out[i].What += ", " + l.What
-	}
-	return out
+	return slot
 }

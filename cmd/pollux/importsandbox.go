@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/durable"
@@ -38,6 +40,7 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
 		return err
 	}
+	job.NoFUSE = unix.Access("/dev/fuse", unix.R_OK|unix.W_OK) != nil
 	input, err := json.Marshal(job)
 	if err != nil {
 		return err
@@ -48,7 +51,7 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 		run.Inputs[inside.DriverFile], run.Nested = job.DriverFile, true
 	}
 	if job.Target != "" {
-		run.Output = job.Target + ".untrusted"
+		run.Output, run.Nested = job.Target+".untrusted", run.Nested || !job.NoFUSE
 	}
 	if err := sandbox.Reexec(ctx, run); err != nil {
 		return cmp.Or(context.Cause(ctx), explainSandbox(err))

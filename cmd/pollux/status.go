@@ -268,9 +268,17 @@ func guestDetails(w io.Writer, g *console.Guest) {
 		if t := g.Spec.Trust; t.SecureBoot || t.TPM {
 			from += " with " + t.Words()
 		}
+		if g.Spec.BootDisk != nil {
+			from += fmt.Sprint(", boot disk ", *g.Spec.BootDisk)
+		}
 	}
 	fmt.Fprintf(w, "  %d vCPUs, %s memory, %d disks, %d NICs, %s\n",
 		g.Spec.CPUs, bytesText(g.Spec.MemoryBytes), len(g.Spec.Disks), len(g.Spec.Nets), from)
+	for i, d := range g.Spec.Disks {
+		if d.Bus != "" {
+			fmt.Fprintf(w, "  disk %d: %s on %s\n", i, bytesText(d.SizeBytes), plain.Text(string(d.Bus)))
+		}
+	}
 	for i, n := range g.Spec.Nets {
 		fmt.Fprintln(w, " ", plain.Text(describeNIC(i, n, g.IPs(i))))
 	}

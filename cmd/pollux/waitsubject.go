@@ -58,7 +58,7 @@ var localWaits = map[string]string{
 	"disk resize":    "{1} to be resized",
 	"events":         "the event logs to be read",
 	"evidence":       "the records of {guest} to be read",
-	"guest import":   "the source VM in {2} and its disks to be read",
+	"guest import":   "the source VM in {2} and its disks to be read and prepared",
 	"init":           "the cluster's keys and state to be written",
 	"join":           "the cluster to admit this machine",
 	"qualify":        "the qualification checks to finish",

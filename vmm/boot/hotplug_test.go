@@ -26,3 +26,10 @@ func TestNothingIsOfferedForHotPlug(t *testing.T) {
 		t.Errorf("%d methods _OSC, of which the only one gives no hot-plug control", n)
 	}
 }
+
+func TestANumberedSlotIsNotRemovable(t *testing.T) {
+	b := dsdt(ACPIConfig{CPUs: 1, SlotNumbers: []uint32{0, 192}})
+	if bytes.Count(b, []byte("_SUN")) != 1 || !bytes.Contains(b, []byte("_ADR\x0c\x00\x00\x02\x00\x08_SUN\x0a\xc0")) || bytes.Contains(b, []byte("_EJ0")) {
+		t.Error("the DSDT does not just call slot 2 number 192")
+	}
+}

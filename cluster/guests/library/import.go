@@ -66,6 +66,7 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	m := &Import{l: l, image: i, guest: guest, job: images.ImportJob{
 		Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges, Unconfined: l.p.Config.DataPlane.Confine == link.ConfineOff,
 	}}
+	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil // until level 5
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
 			return nil, refuse("%w. Upload the driver ISO to this host", err)

@@ -1,15 +1,21 @@
 package images
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import (
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
 
 // ImportOptions say how an OVA or a disk image becomes a guest. Zero values keep what an OVA describes.
 type ImportOptions struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	CPUs        int    `json:"cpus,omitempty"`
 	// Networks has one entry for each NIC: BRIDGE or BRIDGE/VLAN. A NIC without one is omitted.
-	Networks []string `json:"networks,omitempty"`
-	Windows  bool     `json:"windows,omitempty"`
-	DiskBus  pact.Bus `json:"disk_bus,omitempty"`
+	Networks []string      `json:"networks,omitempty"`
+	Windows  bool          `json:"windows,omitempty"`
+	DiskBus  pact.Bus      `json:"disk_bus,omitempty"`
+	NICModel pact.NICModel `json:"nic_model,omitempty"`
 	// VirtioWin names an ISO image of the library, whose drivers are installed into Windows.
 	VirtioWin string `json:"virtio_win,omitempty"`
 }
@@ -26,6 +32,10 @@ type ImportJob struct {
 	Bridges    map[string]string `json:"bridges,omitempty"`     // of the host's configuration
 	// Target is the directory for the disks. Empty: only plan.
 	Target string `json:"target,omitempty"`
+	// OldCluster says that some member lacks SATA disks and e1000 NICs.
+	OldCluster bool `json:"old_cluster,omitempty"`
+	// NoFUSE tells the sandboxed importer that it cannot edit the disks.
+	NoFUSE bool `json:"no_fuse,omitempty"`
 	// Unconfined runs the job without the sandbox.
 	Unconfined bool `json:"unconfined,omitempty"`
 }
@@ -44,6 +54,19 @@ type ImportPlan struct {
 	Spec pact.Spec `json:"spec"`
 	// SourceNetworks has the network of each NIC of the source VM.
 	SourceNetworks []string `json:"source_networks"`
-	// Changes lists what differs from the source VM.
+	// Verdict says whether the guest should boot, and Actions what the user must do.
+	Verdict string   `json:"verdict,omitempty"`
+	Actions []string `json:"actions,omitempty"`
+	// Changes lists what else differs from the source VM.
 	Changes []string `json:"changes"`
+}
+
+// NewSince is what the conversion has found out beyond the reviewed plan; "": nothing.
+func (p *ImportPlan) NewSince(reviewed *ImportPlan) string {
+	known := slices.Concat(reviewed.Actions, reviewed.Changes)
+	found := slices.DeleteFunc(slices.Concat(p.Actions, p.Changes), func(note string) bool { return slices.Contains(known, note) })
+	if len(found) == 0 {
+		return ""
+	}
+	return "Import: " + p.Verdict + " " + strings.Join(found, ". ") + "."
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
@@ -51,13 +52,13 @@ var ImportImage = declare(Declaration{
 		if err := c.record(q.Guest, map[string]any{"name": c.name, "hosts": plan.Spec.Hosts}); err != nil {
 			return err
 		}
-		c.beginImport(job, create)
+		c.beginImport(job, plan, create)
 		return nil
 	}, nil
 })
 
 // beginImport converts the disks as a task, and then creates the guest as the caller.
-func (c *call) beginImport(job *library.Import, create console.CreateRequest) {
+func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, create console.CreateRequest) {
 	detached := context.WithoutCancel(c.ctx)
 	ctx, cancel := context.WithCancelCause(detached)
 	task := c.d.Operators().Start(c.ctx, activity.Import.Task(c.what, create.Name, c.name))
@@ -70,7 +71,13 @@ func (c *call) beginImport(job *library.Import, create console.CreateRequest) {
 			return false, fmt.Errorf("the image has %d disks, and %d were planned", len(converted.Spec.Disks), len(create.Spec.Disks))
 		}
 		create.Spec.Disks = slices.Clone(converted.Spec.Disks) // with their exact sizes
+		for i := range min(len(create.Spec.Nets), len(converted.Spec.Nets)) {
+			create.Spec.Nets[i].Model = converted.Spec.Nets[i].Model // Windows may have rejected the virtio drivers
+		}
 		err = c.delegate(c.r.WithContext(detached), CreateGuest.Request("", create), envelope{operator: c.operator}, nil)
+		if note := plain.Short(converted.NewSince(reviewed), 1900); err == nil && note != "" { // nobody watches the task's end
+			return true, c.delegate(c.r.WithContext(detached), SetLabels.Request(create.Name, console.LabelsRequest{Note: &note}), envelope{operator: c.operator}, nil)
+		}
 		return err != nil && explain(err).Code == console.CodeUnknown, err
 	}
 	go func() {

@@ -59,6 +59,7 @@ func importRequest(q url.Values) (r console.ImportImageRequest, wrong faults) {
 	wrong = faults{}
 	text := func(name string) string { return strings.TrimSpace(q.Get(name)) }
 	r = console.ImportImageRequest{Guest: text("name"), Replica: text("copy"), Start: q.Get("start") == startNow}
+	r.NICModel = pact.NICModel(q.Get("model"))
 	r.Windows, r.DiskBus, r.VirtioWin = q.Get("os") == osWindows, pact.Bus(q.Get("bus")), strings.TrimPrefix(q.Get("drivers"), images.Prefix)
 	wrong.add("name", names.Guest(r.Guest))
 	var err error
@@ -146,7 +147,8 @@ func imageImportView(v *visit, q url.Values, b imageImport, wrong faults) (*view
 		nets,
 		{Title: "Boot", Inputs: []input{
 			{Name: "os", Label: "Operating system", Value: q.Get("os"), Options: []option{{"", "Linux, or as in the source VM"}, {osWindows, "Windows"}}},
-			{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "virtio"}, {string(pact.BusNVMe), "NVMe"}}},
+			{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "Automatic"}, {string(pact.BusVirtio), "virtio"}, {string(pact.BusSATA), "SATA"}, {string(pact.BusNVMe), "NVMe"}}},
+			{Name: "model", Label: "NIC model", Value: q.Get("model"), Options: []option{{"", "Automatic"}, {string(pact.NICVirtio), "virtio"}, {string(pact.NICE1000), "Intel e1000"}}},
 			{Name: "drivers", Label: "Install Windows drivers from", Value: q.Get("drivers"), Options: s.ISOs, Help: "The virtio-win ISO image"},
 			{Name: "start", Label: "Start after the import", Value: q.Get("start"), Kind: "check"},
 		}},

@@ -47,7 +47,7 @@ func TestBIOSServerMovesIn(t *testing.T) {
 	s.must("it is VMware's", errors.Join(tool(ctx, "qemu-img", "convert", "-f", "raw", "-O", "vmdk", raw, vmdk), os.WriteFile(vmx, []byte(biosVMX), 0o644)))
 	data := map[string]string{"srv/debian.vmdk": vmdk, "srv/debian.vmx": vmx}
 	a, b := s.openForImport(lab.Options{Firmware: true, MemoryMiB: 1536, DiskMiB: 4096, Hosts: []lab.HostOptions{{Name: "a", Data: data}, {Name: "b"}}})
-	_, err = s.cluster.Pollux(ctx, a, "guest", "import", guestName, "/data/srv/debian.vmx", "--bridge", "VM Network=lan")
+	_, err = s.cluster.Pollux(ctx, a, "guest", "import", guestName, "/data/srv/debian.vmx", "--bridge", "VM Network=lan", "--disk-bus", "virtio") // the host can't see that its kernel has only virtio
 	s.must("it is imported", err)
 
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))

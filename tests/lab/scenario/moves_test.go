@@ -213,7 +213,7 @@ func TestMovesIn(t *testing.T) {
 	}
 	says := []string{"--smbios", "serial=" + machineSerial, "--smbios", "manufacturer=" + machineMaker}
 	for _, command := range [][]string{
-		append([]string{"guest", "import", "ova", "/data/srv/ova.ova", "--bridge", "VM Network=lan"}, says...),
+		append([]string{"guest", "import", "ova", "/data/srv/ova.ova", "--bridge", "VM Network=lan", "--disk-bus", "virtio"}, says...),
 		{"guest", "import", "libvirt", "/data/srv/libvirt.xml", "--bridge", "default=lan"},
 		{"disk", "import", "/data/srv/system.vhdx", disk("vhdx", 0)},
 		{"disk", "import", "/data/srv/records.vhdx", disk("vhdx", 1)},

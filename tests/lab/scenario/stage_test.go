@@ -206,13 +206,11 @@ func (s *stage) build() {
 	}
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
 	b := s.lab.Host("b")
-	// With a mark, b's image counts as an old copy, and only the differences are sent.
-	s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")
+	s.markOldCopy(b)
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()
-	if o.image == postgres { // checking a password costs the server more than many transactions
-		s.databaseUp()
-		s.inGuest(`sed -i '/samenet/s/scram-sha-256/trust/' /etc/postgresql/*/main/pg_hba.conf && pkill -HUP -o -x postgres && sync`)
+	if o.image == postgres {
+		s.trustClients()
 	} else {
 		s.dicomUp()
 	}
@@ -221,6 +219,19 @@ func (s *stage) build() {
 	}
 	s.must("host b is on again", b.PowerOn(ctx))
 	s.protected()
+}
+
+// markOldCopy has a host's image count as an old copy, so that only the differences are sent.
+func (s *stage) markOldCopy(b *lab.Host) {
+	s.Helper()
+	s.onHost(b, `echo '{"format":1,"guest":"`+guestName+`","state":"inconsistent"}' >`+lab.StateDir+"/guests/"+guestName+"/disk0.raw.mark && sync")
+}
+
+// trustClients turns off passwords: checking one costs the server more than many transactions.
+func (s *stage) trustClients() {
+	s.Helper()
+	s.databaseUp()
+	s.inGuest(`sed -i '/samenet/s/scram-sha-256/trust/' /etc/postgresql/*/main/pg_hba.conf && pkill -HUP -o -x postgres && sync`)
 }
 
 // open makes the lab and the cluster, with a client that has Debian's tools.

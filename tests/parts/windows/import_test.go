@@ -95,11 +95,11 @@ type outcome struct {
 func (o outcome) check(t *testing.T, p phony, before, after string) {
 	t.Helper()
 	was, is := files(t, before, windowsAt), files(t, after, windowsAt)
-	added := map[string]string{systemHive: is[systemHive], softwareHive: is[softwareHive], script: is[script], "windows/setup/netkvmp.exe": "NetKVM/" + o.release + "/amd64/netkvmp.exe"}
+	added := map[string]string{systemHive: is[systemHive], softwareHive: is[softwareHive], script: is[script], "windows/setup/netkvmp.exe": "NetKVM/" + o.release + "/amd64/netkvmp.exe" + whql}
 	added["windows/setup/"+library] = library
 	for folder, name := range map[string]string{"viostor": "viostor", "NetKVM": "netkvm", "vioserial": "vioser"} {
 		for _, kind := range []string{".inf", ".cat", ".sys"} {
-			added["windows/setup/"+name+kind] = folder + "/" + o.release + "/amd64/" + name + kind
+			added["windows/setup/"+name+kind] = folder + "/" + o.release + "/amd64/" + name + kind + whql
 		}
 		if !strings.Contains(is[script], `pnputil.exe" -i -a `+name+".inf ") {
 			t.Errorf("the first start does not install %s:\n%s", name, is[script])
@@ -109,7 +109,7 @@ func (o outcome) check(t *testing.T, p phony, before, after string) {
 		t.Errorf("the script is %q", is[script])
 	}
 	if o.image == "" {
-		o.image, added["windows/system32/drivers/viostor.sys"] = `System32\drivers\viostor.sys`, "viostor/"+o.release+"/amd64/viostor.sys"
+		o.image, added["windows/system32/drivers/viostor.sys"] = `System32\drivers\viostor.sys`, "viostor/"+o.release+"/amd64/viostor.sys"+whql
 	}
 	same(t, "C:", is, was, added)
 
@@ -359,7 +359,7 @@ scsi0:1.fileName = "data.vmdk"
 `)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) { // a poll
 		said, code := pollux(t, "guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--dry-run")
-		if code == 0 && strings.Contains(said, "`--virtio-win virtio-win.iso` injects it") && !strings.Contains(said, "No daemon") {
+		if code == 0 && strings.Contains(said, "sata disks") && !strings.Contains(said, "No daemon") {
 			break
 		} else if time.Now().After(end) {
 			t.Fatalf("exit code %d: %s", code, said)
@@ -384,7 +384,7 @@ scsi0:1.fileName = "data.vmdk"
 	if _, missing := pollux(t, "guest", "show", "ehr"); code != 1 || !strings.Contains(said, "no driver netkvm for Windows Server 2025") || missing == 0 || !slices.Equal(left, []string{disks + ".disk0.raw.import"}) {
 		t.Fatalf("with an old ISO, exit code %d, and there is %v: %s", code, left, said)
 	}
-	if said, code := move(medium, anyHost); code != 0 || !regexp.MustCompile(`DRIVERS .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(said) {
+	if said, code := move(medium, anyHost); code != 0 || !regexp.MustCompile(`CHANGED OR OMITTED .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(said) {
 		t.Fatalf("exit code %d: %s", code, said)
 	}
 	run(t, "", program, "guest", "show", "ehr")

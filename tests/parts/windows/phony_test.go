@@ -63,8 +63,10 @@ func get(t *testing.T, path string) []byte {
 
 const library = "WdfCoInstaller01011.dll"
 
-// iso makes one like virtio-win's. Each file has its own path as its content.
-func iso(t *testing.T, releases ...string) string {
+// iso makes one like virtio-win's. Each file has its own path as its content, and then its signature.
+func iso(t *testing.T, releases ...string) string { return signedISO(t, whql, releases...) }
+
+func signedISO(t *testing.T, signature string, releases ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	files := []string{"virtio-win_license.txt"}
@@ -79,7 +81,7 @@ func iso(t *testing.T, releases ...string) string {
 		files = append(files, "NetKVM/"+r+"/amd64/netkvmp.exe")
 	}
 	for _, f := range files {
-		put(t, filepath.Join(dir, "tree", f), f)
+		put(t, filepath.Join(dir, "tree", f), f+signature)
 	}
 	for _, r := range releases { // a library that several drivers share, as one file with several names
 		first := put(t, filepath.Join(dir, "tree/NetKVM", r, "amd64", library), library)

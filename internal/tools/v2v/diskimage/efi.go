@@ -27,16 +27,24 @@ const tableBytes = 1 << 20
 
 // FindBoot looks whether a disk can start a machine with UEFI. An error means that it can't be seen before the disk is imported.
 func FindBoot(ctx context.Context, path string, o Options) (Boot, error) {
+	head, err := readHead(ctx, path, o)
+	if err != nil {
+		return "", err
+	}
+	return findBoot(head), nil
+}
+
+func readHead(ctx context.Context, path string, o Options) ([]byte, error) {
 	s, err := openDisk(path, o)
 	if err != nil {
-		return "", fmt.Errorf("inspect %s: %w", path, err)
+		return nil, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	defer s.Close()
 	head, err := s.beginning(ctx)
 	if err != nil {
-		return "", fmt.Errorf("read the partitions of %s: %w", path, err)
+		return nil, fmt.Errorf("read the partitions of %s: %w", path, err)
 	}
-	return findBoot(head), nil
+	return head, nil
 }
 
 // beginning reads the first bytes of the disk in an image.
@@ -87,8 +95,7 @@ func findBoot(head []byte) Boot {
 		return BootsEmpty
 	}
 	if slices.ContainsFunc(partitions(head), func(p Partition) bool { return p.Use == ForEFI }) {
-		const bootCode = 440 // bytes at the start of an MBR
-		if !blockfile.IsZero(head[:bootCode]) {
+		if !blockfile.IsZero(head[:bootCodeBytes]) {
 			return BootsBoth
 		}
 		return BootsEFI

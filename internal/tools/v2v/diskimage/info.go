@@ -20,6 +20,8 @@ type Info struct {
 	Format      Format `json:"format"`
 	SizeBytes   uint64 `json:"size_bytes"`   // as a guest sees it
 	ActualBytes uint64 `json:"actual_bytes"` // what its files take on this machine
+	// PhysicalBlock is the physical sector size of a VHDX.
+	PhysicalBlock uint32 `json:"physical_block,omitempty"`
 	// Notes are sentences about what a guest will miss, or find otherwise.
 	Notes []string `json:"notes,omitempty"`
 	// Lost is set by Options.Salvage.
@@ -44,7 +46,7 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 		return Info{}, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	defer s.Close()
-	i := Info{Path: path, Format: s.format, SizeBytes: uint64(s.size), ActualBytes: allocated(append(s.others, s.file)...), Notes: s.oddities()}
+	i := Info{Path: path, Format: s.format, SizeBytes: uint64(s.size), ActualBytes: allocated(append(s.others, s.file)...), PhysicalBlock: s.physicalBlock, Notes: s.oddities()}
 	for _, e := range s.extents {
 		if st, err := os.Stat(filepath.Join(filepath.Dir(path), filepath.Base(e))); err == nil {
 			i.ActualBytes += blocksOf(st)

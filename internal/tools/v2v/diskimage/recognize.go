@@ -16,13 +16,14 @@ type content struct {
 	format Format
 	size   int64 // of the disk, in bytes
 	// direct says that the disk's bytes lie in the file from its beginning, one after the other.
-	direct      bool
-	sectorBytes int    // of the machine that it comes from; 0: not said
-	backing     string // the image that holds what is not in this one
-	external    string // the file that holds the data
-	encrypted   bool
-	snapshots   int      // that are kept inside
-	extents     []string // the files that a VMDK's descriptor names
+	direct        bool
+	sectorBytes   int    // of the machine that it comes from; 0: not said
+	physicalBlock uint32 // 0: the format does not say
+	backing       string // the image that holds what is not in this one
+	external      string // the file that holds the data
+	encrypted     bool
+	snapshots     int      // that are kept inside
+	extents       []string // the files that a VMDK's descriptor names
 }
 
 var (

@@ -6,10 +6,11 @@ import (
 
 // The identifiers of MS-VHDX, as their bytes lie in the file.
 const (
-	vhdxMetadata      = "\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e"
-	vhdxParameters    = "\x37\x67\xa1\xca\x36\xfa\x43\x4d\xb3\xb6\x33\xf0\xaa\x44\xe7\x6b"
-	vhdxDiskSize      = "\x24\x42\xa5\x2f\x1b\xcd\x76\x48\xb2\x11\x5d\xbe\xd8\x3b\xf4\xb8"
-	vhdxLogicalSector = "\x1d\xbf\x41\x81\x6f\xa9\x09\x47\xba\x47\xf2\x33\xa8\xfa\xab\x5f"
+	vhdxMetadata       = "\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e"
+	vhdxParameters     = "\x37\x67\xa1\xca\x36\xfa\x43\x4d\xb3\xb6\x33\xf0\xaa\x44\xe7\x6b"
+	vhdxDiskSize       = "\x24\x42\xa5\x2f\x1b\xcd\x76\x48\xb2\x11\x5d\xbe\xd8\x3b\xf4\xb8"
+	vhdxLogicalSector  = "\x1d\xbf\x41\x81\x6f\xa9\x09\x47\xba\x47\xf2\x33\xa8\xfa\xab\x5f"
+	vhdxPhysicalSector = "\xc7\x48\xa3\xcd\x5d\x44\x71\x44\x9c\xc9\xe9\x88\x52\x51\xc5\x56"
 )
 
 const (
@@ -61,7 +62,7 @@ func vhdx(r io.ReaderAt) (content, error) {
 func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 	const hasParent = 2
 	switch id {
-	case vhdxParameters, vhdxDiskSize, vhdxLogicalSector:
+	case vhdxParameters, vhdxDiskSize, vhdxLogicalSector, vhdxPhysicalSector:
 	default:
 		return nil
 	}
@@ -76,6 +77,8 @@ func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 		}
 	case vhdxDiskSize:
 		c.size = int64(le.Uint64(b))
+	case vhdxPhysicalSector:
+		c.physicalBlock = le.Uint32(b)
 	case vhdxLogicalSector:
 		c.sectorBytes = int(le.Uint32(b))
 	}

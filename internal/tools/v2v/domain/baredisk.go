@@ -1,10 +1,17 @@
 package domain
 
-// ForDisk describes a machine of which only a disk image exists.
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// ForDisk describes a machine of which only a disk image exists. Raw and qcow2 images of Linux are taken to come from KVM.
 func ForDisk(image string, uefi bool, nics int, o Options) *Domain {
+	foreign := o.System == Windows || regexp.MustCompile(`(?i)\.(vmdk|vhdx?|vdi)\b`).MatchString(filepath.Base(image))
 	d := &Domain{
 		System: o.System, MemoryBytes: o.MemoryBytes, CPUs: 1, Firmware: uefi, LocalTime: o.System == Windows,
-		Disks: []Disk{{Name: "0", Source: image, Boots: true}}, Nets: make([]Net, nics),
+		Disks: []Disk{{Name: "0", Source: image, Boots: true, Foreign: foreign}}, Nets: slices.Repeat([]Net{{Foreign: foreign}}, nics),
 	}
 	d.tellChanges()
 	return d

@@ -58,11 +58,11 @@ func TestChangesOfASystem(t *testing.T) {
 	}
 	disks := "scsi0:0.present = \"1\"\nscsi0:0.fileName = \"a.vmdk\"\nscsi0:1.present = \"1\"\nscsi0:1.fileName = \"b.vmdk\"\n"
 	d := parse(t, vmx("windows2019srv-64", disks))
-	if about(d, moreDisks.What) == "" || about(d, "NIC 0: e1000e") != netDriver.Windows || about(d, "disk scsi0:1") != diskDriver.Windows {
+	if about(d, moreDisks.What) == "" || about(d, newNIC.What) == "" || !d.Nets[0].Foreign || !d.Disks[1].Foreign {
 		t.Errorf("nothing is said of disks and cards: %v", d.Left)
 	}
 	// A virtio card is a new one for Windows, too.
-	if d = parse(t, "memory: 1024\nbios: ovmf\nostype: win11\nnet0: virtio=BC:24:11:10:20:30,bridge=lan\n"); about(d, netDriver.What) != netDriver.Windows {
+	if d = parse(t, "memory: 1024\nbios: ovmf\nostype: win11\nnet0: virtio=BC:24:11:10:20:30,bridge=lan\n"); about(d, newNIC.What) != newNIC.Windows {
 		t.Errorf("nothing is said of the card: %v", d.Left)
 	}
 }
@@ -112,14 +112,26 @@ func TestWhatIsNotOnDisks(t *testing.T) {
 	}
 }
 
-// A machine whose disks become NVMe ones hears nothing of virtio's disk driver.
-func TestChangesOnNVMe(t *testing.T) {
-	for _, system := range []string{Windows, Linux, ""} {
-		d := &Domain{System: system}
-		d.differs("disk sda", diskDriver)
-		d.differs("card", netDriver)
-		if left := d.OnNVMe(d.Left); len(left) != 2 || left[0].What != "card" || !strings.Contains(left[1].Why, "NVMe") {
-			t.Errorf("%q: %+v", system, left)
+func TestKernelsBeforeVirtio1(t *testing.T) {
+	for name, want := range map[string]bool{
+		"rhel6-64": true, "rhel6_64Guest": true, "http://redhat.com/rhel/6.10": true, "sles11-64": true, "other26xlinux-64": true,
+		"rhel7-64": false, "centos64Guest": false, "centos-64": false, "Debian_64": false, "debian12-64": false, "rhel10-64": false,
+	} {
+		var d Domain
+		if d.runs(name); d.LegacyVirtio != want {
+			t.Errorf("%s: %t", name, d.LegacyVirtio)
+		}
+	}
+	if d := parse(t, machine(`<disk type="file" model="virtio-transitional"><source file="/a"/><target dev="vda" bus="virtio"/></disk>`)); !d.LegacyVirtio {
+		t.Error("a transitional disk is not noticed")
+	}
+}
+
+func TestVMwareInterfaceNames(t *testing.T) {
+	for slot, want := range map[string]string{"33": "ens33", "192": "ens192", "1184": "ens161", "-1": ""} {
+		d := parse(t, envelope("", "", gibibyte+`<Item><ResourceType>10</ResourceType><Config key="slotInfo.pciSlotNumber" value="`+slot+`"/></Item>`))
+		if d.Nets[0].Device != want {
+			t.Errorf("slot %s: %q", slot, d.Nets[0].Device)
 		}
 	}
 }

@@ -21,6 +21,8 @@ type Domain struct {
 	System      string // Windows, Linux, or empty: not known
 	MemoryBytes uint64
 	CPUs        int
+	// LegacyVirtio says that the system's name or its device models suggest a kernel without virtio 1.0.
+	LegacyVirtio bool
 	// CPU is a model's name as `pollux guest create --cpu` takes it; empty: the default.
 	CPU string
 	// Firmware says that the machine boots from its disk through UEFI. Otherwise Kernel is set, or the
@@ -69,6 +71,8 @@ type Disk struct {
 	Device string
 	// Boots says that the machine boots from it.
 	Boots bool
+	// Foreign says that it is not a virtio-blk disk.
+	Foreign bool
 }
 
 // Net is one network card.
@@ -88,12 +92,16 @@ type Net struct {
 	MTU       int // 0: not said
 	// Device is the name that Linux has for it at home, where that is known: ens192.
 	Device string
+	// Foreign says that it is not a virtio NIC.
+	Foreign bool
 }
 
 // Left is one thing that was left out, or is different.
 type Left struct {
 	What string `json:"what"` // the element, with what tells it from others of its kind
 	Why  string `json:"why"`
+	// Action says that the user has to do something about it.
+	Action bool `json:"action,omitempty"`
 }
 
 // ErrDescription says that a description can't be understood.
@@ -111,6 +119,9 @@ const maxBytes = 4 << 20
 
 // BIOSBoot is what Left says of a machine that boots through a BIOS.
 const BIOSBoot = "BIOS boot"
+
+// BootOrder is what Left says of a disk that has become the first.
+const BootOrder = "boot order"
 
 // LeastMemory is the least that can be meant as a machine's memory, in bytes.
 const LeastMemory = 1 << 20
@@ -242,7 +253,7 @@ func (d *Domain) leave(what, why string, a ...any) {
 		d.more++
 		return
 	}
-	d.Left = append(d.Left, Left{What: short(what), Why: fmt.Sprintf(why, a...)})
+	d.Left = append(d.Left, Left{What: short(what), Why: fmt.Sprintf(why, a...), Action: why == asleep})
 }
 
 // short bounds what a description says of itself. The cut never leaves half a character.

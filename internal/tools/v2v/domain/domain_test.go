@@ -33,16 +33,16 @@ func TestLibvirt(t *testing.T) {
 		Name: "radiology", MemoryBytes: 4 << 30, CPUs: 2, CPU: "host", Firmware: true, OnPanic: "keep", LocalTime: true, UUID: "b6b1c7a4-0f5e-4a51-8a44-0c1d2e3f4a5b",
 		Disks: []Disk{
 			{Name: "vda", Source: "/srv/radiology.qcow2", Format: "qcow2", Serial: "IMAGES-1", Device: "vda", Boots: true},
-			{Name: "sda", Source: "/dev/vg0/archive", Format: "raw", ReadOnly: true, Device: "sda"},
+			{Name: "sda", Source: "/dev/vg0/archive", Format: "raw", ReadOnly: true, Device: "sda", Foreign: true},
 		},
-		Nets: []Net{{MAC: "52:54:00:aa:bb:01", Network: "default", Queues: 2}, {MAC: "52:54:00:aa:bb:02", Network: "modality"}},
+		Nets: []Net{{MAC: "52:54:00:aa:bb:01", Network: "default", Queues: 2}, {MAC: "52:54:00:aa:bb:02", Network: "modality", Foreign: true}},
 	}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
 	// What changes the guest is told, and nothing else.
 	expect(t, left, "<currentMemory>", "<nvram>/var/lib/libvirt/qemu/nvram/radiology_VARS.fd", `<features>: <hyperv mode="custom">`, `<cpu mode="host-passthrough">`,
-		"<cpu>: <topology>", `disk sda: bus="scsi"`, `<disk type="file" device="cdrom">`, `NIC 1: model "e1000e"`,
+		"<cpu>: <topology>", `<disk type="file" device="cdrom">`,
 		`<graphics type="vnc">`, "<video>", `<hostdev type="pci" mode="subsystem">`, `<watchdog model="ib700">`, `<launchSecurity type="sev">`)
 }
 
@@ -51,11 +51,11 @@ func TestOVF(t *testing.T) {
 	left := d.Left
 	d.Left = nil
 	want := &Domain{Name: "archive", MemoryBytes: 512 << 20, CPUs: 2, Firmware: true,
-		Disks: []Disk{{Name: "disk", Source: "archive-disk1.vmdk", Packed: true, SizeBytes: 8 << 20}}, Nets: []Net{{Network: "VM Network"}}}
+		Disks: []Disk{{Name: "disk", Source: "archive-disk1.vmdk", Packed: true, SizeBytes: 8 << 20, Foreign: true}}, Nets: []Net{{Network: "VM Network", Foreign: true}}}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	expect(t, left, "disk disk: SCSI", "NIC 0: VmxNet3", "\"card\" (resource type 24)")
+	expect(t, left, "\"card\" (resource type 24)")
 }
 
 func expect(t *testing.T, left []Left, want ...string) {

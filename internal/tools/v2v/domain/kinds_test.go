@@ -356,19 +356,19 @@ func TestVMX(t *testing.T) {
 	want := &Domain{Name: `Dictation "second floor"`, System: Linux, MemoryBytes: 3 << 30, CPUs: 4, Firmware: true, SecureBoot: true,
 		UUID: "20104d56-4030-6050-7080-90a0b0c0d0e0", SMBIOS: map[string]string{"serial": "VMware-56 4d 10 20 30 40 50 60-70 80 90 a0 b0 c0 d0 e0"},
 		Disks: []Disk{
-			{Name: "scsi0:0", Source: "/vmfs/volumes/store/dictation/system.vmdk", Elsewhere: copied, Format: "vmdk"},
-			{Name: "scsi0:1", Source: "recordings.vmdk", Elsewhere: copied, Format: "vmdk"},
+			{Name: "scsi0:0", Source: "/vmfs/volumes/store/dictation/system.vmdk", Elsewhere: copied, Format: "vmdk", Foreign: true},
+			{Name: "scsi0:1", Source: "recordings.vmdk", Elsewhere: copied, Format: "vmdk", Foreign: true},
 		},
 		Nets: []Net{
-			{MAC: "00:0c:29:10:20:30", Network: "Ward 3", Device: "ens192"},
-			{MAC: "00:50:56:10:20:31", Network: "nat", Apart: "VMware specifies only a connection type for it, not a network", Unplugged: true},
+			{MAC: "00:0c:29:10:20:30", Network: "Ward 3", Device: "ens192", Foreign: true},
+			{MAC: "00:50:56:10:20:31", Network: "nat", Apart: "VMware specifies only a connection type for it, not a network", Unplugged: true, Foreign: true},
 		},
 	}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	expect(t, left, "screen", "UEFI variables", "disk scsi0:0: scsi", "disk scsi0:1: scsi", "disk scsi0:1: independent-nonpersistent",
-		"sata0:0 /vmfs/volumes/store/tools.iso", "NIC 0: vmxnet3", "serial0 (/dev/ttyS0)", "settings pedal.timeout")
+	expect(t, left, "screen", "disk scsi0:1: independent-nonpersistent",
+		"sata0:0 /vmfs/volumes/store/tools.iso", "serial0 (/dev/ttyS0)", "settings pedal.timeout")
 }
 
 func TestProxmox(t *testing.T) {
@@ -382,16 +382,16 @@ func TestProxmox(t *testing.T) {
 		d.Disks[i].Elsewhere = ""
 	}
 	want := &Domain{Name: "laboratory", System: Linux, MemoryBytes: 6 << 30, CPUs: 4, CPU: "host", Firmware: true,
-		Disks: []Disk{{Name: "scsi1", Source: "vm-104-disk-2.qcow2", Serial: "LAB-1", Boots: true}, {Name: "scsi0", Source: "vm-104-disk-1"}},
+		Disks: []Disk{{Name: "scsi1", Source: "vm-104-disk-2.qcow2", Serial: "LAB-1", Boots: true, Foreign: true}, {Name: "scsi0", Source: "vm-104-disk-1", Foreign: true}},
 		Nets: []Net{
 			{MAC: "bc:24:11:10:20:30", Network: "vmbr0", Part: "30", VLAN: 30, MTU: 9000, Device: "enp6s18"},
-			{MAC: "bc:24:11:10:20:31", Network: "vmbr1", Unplugged: true, Device: "enp6s19"},
+			{MAC: "bc:24:11:10:20:31", Network: "vmbr1", Unplugged: true, Device: "enp6s19", Foreign: true},
 		},
 	}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	expect(t, left, "screen", "UEFI variables", "cpu: host", "disk scsi0: scsi", "disk scsi1: scsi", "boot order", "NIC 0: firewall=1", "NIC 1: e1000", "settings parallel0")
+	expect(t, left, "screen", "cpu: host", "boot order", "NIC 0: firewall=1", "settings parallel0")
 }
 
 // What the hardware clock shows, as each hypervisor says it, or takes it for granted.

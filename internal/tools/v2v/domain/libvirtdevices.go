@@ -94,7 +94,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	}
 	for _, e := range root.child("devices").all("interface") {
 		if n, err := strconv.Atoi(e.child("boot").attr("order")); err == nil && (boots < 0 || n < first) {
-			d.leave("boot order", "the source VM tries network boot first; the guest boots from its disks")
+			d.leave(BootOrder, "the source VM tries network boot first; the guest boots from its disks")
 			break
 		}
 	}
@@ -116,7 +116,7 @@ func (d *Domain) bootFirst() {
 	if i > 0 {
 		boot := d.Disks[i]
 		d.Disks = slices.Insert(slices.Delete(d.Disks, i, i+1), 0, boot)
-		d.leave("boot order", "the source VM boots from %s, which becomes the guest's first disk", boot.Name)
+		d.leave(BootOrder, "the source VM boots from %s, which becomes the guest's first disk", boot.Name)
 	}
 }
 
@@ -141,9 +141,8 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 		d.leave(where+"<serial>"+k.Serial, "a serial number is limited to %d characters", maxSerial)
 		k.Serial = ""
 	}
-	if b := target.attr("bus"); !oneOf(b, "virtio", "") {
-		d.differs(where+"bus="+strconv.Quote(b), diskDriver)
-	}
+	k.Foreign = !oneOf(target.attr("bus"), "virtio", "")
+	d.LegacyVirtio = d.LegacyVirtio || oneOf(e.attr("model"), "virtio-transitional")
 	if e.child("transient") != nil {
 		e.child("transient").skip("shareBacking")
 		d.leave(where+"<transient>", keepsWrites)
@@ -255,9 +254,8 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 		}
 		n.MTU = v
 	}
-	if m := model.attr("type"); !strings.HasPrefix(strings.ToLower(m), "virtio") && m != "" {
-		d.differs(where+"model "+strconv.Quote(m), netDriver)
-	}
+	n.Foreign = !oneOf(model.attr("type"), "", "virtio", "virtio-transitional", "virtio-non-transitional")
+	d.LegacyVirtio = d.LegacyVirtio || oneOf(model.attr("type"), "virtio-transitional")
 	if v := e.child("virtualport"); v != nil {
 		d.leave(where+v.title(), "the guest's NIC is attached to a Linux bridge instead of this virtual switch")
 		v.pass()

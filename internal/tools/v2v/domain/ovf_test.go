@@ -90,7 +90,7 @@ func TestOVFConfigurations(t *testing.T) {
 func TestOVFDisks(t *testing.T) {
 	buses := item("", "InstanceID", "10", "ResourceType", "6", "Address", "1") + item("", "InstanceID", "11", "ResourceType", "6", "Address", "0")
 	d := parse(t, envelope("", "", gibibyte+buses+diskItem("20", "10", "0", "ovf:/disk/d1")+diskItem("21", "11", "1", "/disk/d3")+diskItem("22", "11", "0", "ovf://disk/d2")))
-	want := []Disk{{Name: "disk 22", Source: "two.vmdk", Packed: true, SizeBytes: 8 << 20}, {Name: "disk 21", SizeBytes: 3 << 30}, {Name: "disk 20", Source: "one.vmdk", Packed: true, SizeBytes: 4 << 20}}
+	want := []Disk{{Name: "disk 22", Foreign: true, Source: "two.vmdk", Packed: true, SizeBytes: 8 << 20}, {Name: "disk 21", Foreign: true, SizeBytes: 3 << 30}, {Name: "disk 20", Foreign: true, Source: "one.vmdk", Packed: true, SizeBytes: 4 << 20}}
 	if !reflect.DeepEqual(d.Disks, want) || d.Disks[1].Source != "" || d.Disks[1].Elsewhere != "" {
 		t.Errorf("got  %+v\nwant %+v", d.Disks, want)
 	}

@@ -65,6 +65,7 @@ func (o *ovf) disk(i *element, name string) error {
 		if disk.SizeBytes, err = o.capacity(k); err != nil && file == "" { // otherwise the image says it
 			return err
 		}
+		disk.Foreign = !oneOf(k.attr("disk-interface"), "", "virtio")
 		disk.Boots = disk.Boots || oneOf(k.attr("boot"), "true")
 		if parent := k.attr("parentRef"); parent != "" {
 			return fmt.Errorf("%w: %q is a delta of the disk %q: export the VM without snapshots", ErrDescription, short(name), short(parent))
@@ -83,9 +84,7 @@ func (o *ovf) disk(i *element, name string) error {
 		return err
 	}
 	on := o.buses[i.child("Parent").text()]
-	if on.kind != "" {
-		o.differs("disk "+name+": "+ovfBuses[on.kind], diskDriver)
-	}
+	disk.Foreign = disk.Foreign || on.kind != ""
 	o.Disks = append(o.Disks, disk)
 	o.places = append(o.places, place{bus: on, unit: number(i.child("AddressOnParent")), id: instance(i)})
 	return nil

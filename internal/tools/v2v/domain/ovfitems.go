@@ -19,9 +19,6 @@ const (
 	ovfStorage  = "20"
 )
 
-// ovfBuses are what disks hang on at home.
-var ovfBuses = map[string]string{ovfIDE: "IDE", ovfSCSI: "SCSI", ovfStorage: "SATA or NVMe"}
-
 // ovfSilent are resource types that have no meaning for Pollux: controllers of buses, and input.
 var ovfSilent = []string{"7", "8", "9", "13"}
 
@@ -67,7 +64,7 @@ func (o *ovf) item(i *element) error {
 		err = o.memory(i, name)
 	case o.isDisk(i, kind):
 		if !oneOf(kind, ovfDisks...) { // such as a module of persistent memory
-			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional virtio disk")
+			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional disk")
 		}
 		err = o.disk(i, name)
 	case kind == ovfEthernet:
@@ -144,8 +141,11 @@ func (o *ovf) ethernet(i *element, model string) {
 	if n.Network == "" {
 		n.Network, n.Apart = fmt.Sprintf("card%d", len(o.Nets)), "the definition specifies no network for it"
 	}
-	if !oneOf(model, "virtio", "3", "") { // oVirt's number for virtio
-		o.differs(fmt.Sprintf("NIC %d: %s", len(o.Nets), model), netDriver)
+	n.Foreign = !oneOf(model, "virtio", "3", "") // oVirt's number for virtio
+	for _, c := range i.all("Config") {
+		if c.attr("key") == "slotInfo.pciSlotNumber" {
+			n.Device = vmwareInterface(c.attr("value"))
+		}
 	}
 	o.Nets = append(o.Nets, n)
 }

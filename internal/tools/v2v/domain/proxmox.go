@@ -128,9 +128,7 @@ func (d *Domain) proxmoxDisks(s *settings) {
 			d.leave("disk "+name+": serial="+k.Serial, "a serial number is limited to %d characters", maxSerial)
 			k.Serial = ""
 		}
-		if !strings.HasPrefix(name, "virtio") {
-			d.differs("disk "+name+": "+strings.TrimRight(name, "0123456789"), diskDriver)
-		}
+		k.Foreign = !strings.HasPrefix(name, "virtio")
 		d.Disks = append(d.Disks, k)
 	}
 	d.bootFirst()
@@ -155,9 +153,7 @@ func (d *Domain) proxmoxNet(text, device string) error {
 	for _, model := range []string{"virtio", "e1000", "e1000e", "rtl8139", "vmxnet3", "model"} {
 		if mac, ok := o[model]; ok && model != "model" {
 			n.MAC = address(mac)
-			if model != "virtio" {
-				d.differs(where+model, netDriver)
-			}
+			n.Foreign = model != "virtio"
 		}
 	}
 	if o["macaddr"] != "" {

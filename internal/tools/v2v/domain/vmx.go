@@ -75,6 +75,12 @@ func (d *Domain) readVMX(text []byte) error {
 			d.vmxDisk(s, name)
 		}
 	}
+	for name := range strings.SplitSeq(short(s.get("bios.hddOrder")), ",") {
+		if i := slices.IndexFunc(d.Disks, func(k Disk) bool { return oneOf(k.Name, strings.TrimSpace(name)) }); i >= 0 {
+			d.Disks[i].Boots = true
+			break
+		}
+	}
 	d.bootFirst()
 	for _, name := range devices(s, "ethernet") {
 		d.vmxNet(s, name)
@@ -166,14 +172,13 @@ func (d *Domain) vmxDisk(s *settings, name string) {
 		d.leave(strings.TrimSpace(name+" "+file), "%s", ovfDevices["15"])
 		return
 	}
-	k := Disk{Name: name, Source: file, Format: "vmdk", Boots: s.get("bios.hddOrder") == name}
+	k := Disk{Name: name, Source: file, Format: "vmdk", Foreign: true}
 	if k.Source == "" {
 		k.Elsewhere = "the definition specifies no file for it"
 	} else {
 		k.Elsewhere = "copy its .vmdk files from the VMware datastore to the directory of the VM definition"
 	}
 	where := "disk " + name + ": "
-	d.differs(where+strings.TrimRight(name, "0123456789:"), diskDriver)
 	if strings.Contains(strings.ToLower(s.get(name+".mode")), "nonpersistent") {
 		d.leave(where+s.get(name+".mode"), keepsWrites)
 	}
@@ -201,11 +206,15 @@ func (d *Domain) vmxNet(s *settings, name string) {
 	if n.Network == "" {
 		n.Network = "bridged" // what VMware takes where nothing is said
 	}
-	if slot, err := strconv.ParseUint(s.get(name+".pciSlotNumber"), 10, 10); err == nil {
-		n.Device = fmt.Sprintf("ens%d", slot)
-	}
-	if model := s.get(name + ".virtualDev"); model != "" {
-		d.differs(fmt.Sprintf("NIC %d: %s", len(d.Nets), model), netDriver)
-	}
+	n.Device, n.Foreign = vmwareInterface(s.get(name+".pciSlotNumber")), true
 	d.Nets = append(d.Nets, n)
+}
+
+// vmwareInterface is systemd's name for the NIC with a pciSlotNumber. The bits above the tenth select a function of its bridge.
+func vmwareInterface(slotNumber string) string {
+	slot, err := strconv.ParseUint(slotNumber, 10, 13)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("ens%d", slot&0x3ff+slot>>10)
 }

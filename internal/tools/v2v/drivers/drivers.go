@@ -1,4 +1,5 @@
-// Package drivers puts the drivers of a virtio-win ISO into the disk of a Windows machine that has never seen virtio.
+// Package drivers makes an imported disk bootable: it enables Windows' own disk drivers, installs those of a virtio-win ISO, and adds UEFI's
+// fallback loader.
 //
 // Programs of ntfs-3g, hivex, mtools and xorriso do the work, in a sandbox and on drafts. The disk is written only when all of it has succeeded.
 package drivers
@@ -43,6 +44,27 @@ func (c *Change) tell(what, why string, a ...any) {
 	c.Told = append(c.Told, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
 }
 
+// ask tells of something that the user has to do.
+func (c *Change) ask(what, why string, a ...any) {
+	c.tell(what, why, a...)
+	c.Told[len(c.Told)-1].Action = true
+}
+
+// Editor prepares changes of raw disks, which it only reads.
+type Editor struct{ box *sandbox.Box }
+
+// NewEditor opens a sandbox.
+func NewEditor() (*Editor, error) {
+	box, err := sandbox.Open()
+	if err != nil {
+		return nil, err
+	}
+	return &Editor{box}, nil
+}
+
+// Close ends the sandbox. Changes stay valid.
+func (m *Editor) Close() { m.box.Close() }
+
 // part is a partition, as the programs in the sandbox see it.
 type part struct {
 	diskimage.Partition
@@ -52,7 +74,7 @@ type part struct {
 	hide  func()
 }
 
-func (m *Medium) show(disk io.ReaderAt, p diskimage.Partition) *part {
+func (m *Editor) show(disk io.ReaderAt, p diskimage.Partition) *part {
 	d := sandbox.NewDraft(io.NewSectionReader(disk, p.At, p.Size), p.Size, sandbox.Limits{Changed: 2*maxHive + 2*maxDrivers})
 	path, hide := m.box.Show(d)
 	return &part{p, m.box, d, path, hide}
@@ -65,6 +87,18 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 			err = fmt.Errorf("inject drivers: %w", err)
 		}
 	}()
+	c, err := m.editWindows(ctx, disk, m.install)
+	if err != nil {
+		return nil, err
+	}
+	boots, err := m.AddFallbackLoader(ctx, disk, c)
+	if !boots {
+		c.tell(BootLoader, "this disk has no UEFI boot loader. Unless another disk has one, the guest boots only with `--firmware bios`")
+	}
+	return c, err
+}
+
+func partitions(disk *io.SectionReader) ([]diskimage.Partition, error) {
 	table, err := diskimage.Partitions(disk)
 	if err != nil {
 		return nil, err
@@ -77,6 +111,14 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 			return nil, fmt.Errorf("partition %d extends beyond the end of the disk: the image may be truncated", p.Number)
 		}
 	}
+	return table, nil
+}
+
+func (m *Editor) editWindows(ctx context.Context, disk *io.SectionReader, edit func(context.Context, *volume, *Change) error) (*Change, error) {
+	table, err := partitions(disk)
+	if err != nil {
+		return nil, err
+	}
 	c := &Change{}
 	v, others, err := m.findWindows(ctx, disk, table)
 	if err != nil {
@@ -84,11 +126,11 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 	}
 	defer v.hide()
 	c.parts = append(c.parts, v.part)
-	if err := m.install(ctx, v, c); err != nil {
-		return nil, fmt.Errorf("partition %d: %w", v.Number, err)
+	if err = v.atRest(ctx); err == nil {
+		err = edit(ctx, v, c)
 	}
-	if err := m.mendLoader(ctx, disk, table, c); err != nil {
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("partition %d: %w", v.Number, err)
 	}
 	for _, why := range others {
 		c.tell("not modified", "%s", why)
@@ -97,7 +139,7 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 }
 
 // findWindows finds the one volume with Windows. others are the partitions that can't be looked into, each with its reason.
-func (m *Medium) findWindows(ctx context.Context, disk io.ReaderAt, table []diskimage.Partition) (_ *volume, others []string, err error) {
+func (m *Editor) findWindows(ctx context.Context, disk io.ReaderAt, table []diskimage.Partition) (_ *volume, others []string, err error) {
 	var found []*volume
 	defer func() {
 		for i := 0; err != nil && i < len(found); i++ {

@@ -1,10 +1,14 @@
 package drivers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,57 +16,103 @@ import (
 	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
 )
 
+// BootLoader is the subject of notes on UEFI's boot loader.
+const BootLoader = "boot loader"
+
 // Paths on an EFI partition, as mtools writes them.
 const (
-	windowsLoader = "::/EFI/Microsoft/Boot/bootmgfw.efi"
 	defaultFolder = "::/EFI/Boot"
 	defaultLoader = defaultFolder + "/bootx64.efi"
 )
 
-// mendLoader puts Windows' boot manager where firmware without variables looks for one, unless a loader is there.
-func (m *Medium) mendLoader(ctx context.Context, disk io.ReaderAt, table []diskimage.Partition, c *Change) error {
+// loaders are in order of preference: Secure Boot needs shim before GRUB.
+var loaders = []struct {
+	pattern string            // below EFI, in lower case
+	beside  map[string]string // what it looks for in its own folder, and under which names once it is renamed
+}{
+	{"microsoft/boot/bootmgfw.efi", nil},
+	{"*/shimx64.efi", map[string]string{"grubx64.efi": "", "mmx64.efi": ""}},
+	{"redhat/shim.efi", map[string]string{"grubx64.efi": ""}},
+	{"centos/shim.efi", map[string]string{"grubx64.efi": ""}},
+	{"*/shim.efi", map[string]string{"grub.efi": "", "grub.cfg": "", "mokmanager.efi": ""}}, // SUSE
+	{"*/grubx64.efi", nil},
+	{"systemd/systemd-bootx64.efi", nil},
+	{"*/grub.efi", map[string]string{"grub.conf": "bootx64.conf"}}, // RHEL 6
+}
+
+// plainPath has nothing that mtools would take for a wildcard.
+var plainPath = regexp.MustCompile(`^::/[\w ./-]{1,200}$`)
+
+// AddFallbackLoader extends c so that firmware without variables finds the system's boot loader. It reports whether the disk has one.
+func (m *Editor) AddFallbackLoader(ctx context.Context, disk *io.SectionReader, c *Change) (boots bool, err error) {
+	table, err := partitions(disk)
+	if err != nil {
+		return false, err
+	}
 	for _, p := range table {
 		if p.Use != diskimage.ForEFI {
 			continue
 		}
 		efi := m.show(disk, p)
-		boots, copied, err := efi.mendLoader(ctx)
-		efi.hide()
-		if err != nil {
-			return fmt.Errorf("EFI partition %d: %w", p.Number, err)
-		}
-		if copied {
-			c.parts = append(c.parts, efi)
-			c.tell("boot loader", `the Windows boot manager was copied to EFI\Boot\bootx64.efi, where the guest's firmware expects it`)
+		boots, err = efi.addFallbackLoader(ctx, c)
+		if efi.hide(); err != nil {
+			return false, fmt.Errorf("EFI partition %d: %w", p.Number, err)
 		}
 		if boots {
-			return nil
+			break
 		}
 	}
-	c.tell("boot loader", "this disk has no UEFI boot loader. Unless another disk has one, the guest boots only with `--firmware bios`")
-	return nil
+	return boots, nil
 }
 
-func (p *part) mendLoader(ctx context.Context) (boots, copied bool, err error) {
-	mtools := func(program string, args ...string) ([]byte, error) {
-		return p.box.Run(ctx, maxListing, program, append([]string{"-i", p.path}, args...)...)
-	}
-	listing, err := mtools("mdir", "-/", "-a", "-b", "::/EFI")
+func (p *part) addFallbackLoader(ctx context.Context, c *Change) (boots bool, err error) {
+	listing, err := p.box.Run(ctx, maxListing, "mdir", "-i", p.path, "-/", "-a", "-b", "::/EFI")
 	if errors.As(err, new(*sandbox.Failure)) { // no such folder, or no FAT
-		return false, false, nil
+		return false, nil
 	} else if err != nil {
-		return false, false, err
+		return false, err
 	}
 	files := strings.Split(strings.ToLower(string(listing)), "\n")
-	has := func(path string) bool { return slices.Contains(files, strings.ToLower(path)) }
-	if has(defaultLoader) || !has(windowsLoader) {
-		return has(defaultLoader), false, nil
+	if slices.Contains(files, strings.ToLower(defaultLoader)) {
+		return true, nil
 	}
-	if !has(defaultFolder + "/") {
-		if _, err := mtools("mmd", defaultFolder); err != nil {
-			return false, false, err
+	loader, copies := fallbackCopies(files)
+	if loader == "" {
+		return false, nil
+	}
+	if !slices.Contains(files, strings.ToLower(defaultFolder)+"/") {
+		if _, err := p.box.Run(ctx, maxListing, "mmd", "-i", p.path, defaultFolder); err != nil {
+			return false, err
 		}
 	}
-	_, err = mtools("mcopy", windowsLoader, defaultLoader)
-	return true, true, err
+	for _, from := range slices.Sorted(maps.Keys(copies)) {
+		if _, err := p.box.Run(ctx, maxListing, "mcopy", "-o", "-i", p.path, from, copies[from]); err != nil {
+			return false, err
+		}
+	}
+	c.parts = append(c.parts, p)
+	c.tell(BootLoader, "the boot manager was copied from %s to %s, where the guest's firmware expects it", loader[3:], defaultLoader[3:])
+	if !strings.Contains(loader, "microsoft") {
+		c.ask("boot entry", "updates do not reach the fallback loader: in the guest, add an entry for the original with `grub-install` or `efibootmgr --create`")
+	}
+	return true, nil
+}
+
+// fallbackCopies picks the loader among the files of an EFI partition, and maps the files to copy to their destinations.
+func fallbackCopies(files []string) (loader string, copies map[string]string) {
+	for _, l := range loaders {
+		for _, file := range files {
+			if match, _ := path.Match("::/efi/"+l.pattern, file); !match || !plainPath.MatchString(file) || strings.EqualFold(path.Dir(file), defaultFolder) {
+				continue
+			}
+			copies = map[string]string{file: defaultLoader}
+			for name, renamed := range l.beside {
+				if from := path.Dir(file) + "/" + name; slices.Contains(files, from) {
+					copies[from] = defaultFolder + "/" + cmp.Or(renamed, name)
+				}
+			}
+			return file, copies
+		}
+	}
+	return "", nil
 }

@@ -33,8 +33,11 @@ var wanted = []driver{{"netkvm", "netkvm", true}, {"viostor", "viostor", true}, 
 
 // Medium is an ISO of virtio-win.
 type Medium struct {
+	*Editor
+	// SecureBoot says that the guest has it, and so accepts fewer signatures.
+	SecureBoot bool
+
 	file  *os.File
-	box   *sandbox.Box
 	path  string                       // in the sandbox
 	files map[string]map[string]string // their paths on the ISO, by "folder/release" and by name, both in lower case
 }
@@ -48,15 +51,23 @@ func Check(iso string) error {
 	return err
 }
 
-func openISO(iso string) (f *os.File, size int64, err error) {
+// CheckTools names what is missing to edit Windows.
+func CheckTools(more ...string) error {
 	var missing []string
-	for _, program := range []string{"ntfs-3g.probe", "ntfsls", "ntfscat", "ntfsinfo", "ntfscp", "hivexregedit", "mdir", "mmd", "mcopy", "xorriso"} {
+	for _, program := range append([]string{"ntfs-3g.probe", "ntfsls", "ntfscat", "ntfsinfo", "ntfscp", "hivexregedit"}, more...) {
 		if _, err := sandbox.Find(program); err != nil {
 			missing = append(missing, program)
 		}
 	}
 	if missing != nil {
-		return nil, 0, fmt.Errorf("driver injection tools are missing (%s): apt-get install ntfs-3g libwin-hivex-perl mtools xorriso", strings.Join(missing, ", "))
+		return fmt.Errorf("driver injection tools are missing (%s): apt-get install ntfs-3g libwin-hivex-perl mtools xorriso", strings.Join(missing, ", "))
+	}
+	return nil
+}
+
+func openISO(iso string) (f *os.File, size int64, err error) {
+	if err := CheckTools("mdir", "mmd", "mcopy", "xorriso"); err != nil {
+		return nil, 0, err
 	}
 	if f, err = os.Open(iso); err != nil {
 		return nil, 0, fmt.Errorf("open the driver ISO: %w", err)
@@ -87,7 +98,7 @@ func Open(ctx context.Context, iso string) (*Medium, error) {
 		f.Close()
 		return nil, fmt.Errorf("inject drivers: %w", err)
 	}
-	m := &Medium{file: f, box: box, files: map[string]map[string]string{}}
+	m := &Medium{file: f, Editor: &Editor{box}, files: map[string]map[string]string{}}
 	m.path, _ = box.Show(sandbox.NewDraft(f, size, sandbox.Limits{}))
 	listing, err := m.xorriso(ctx, maxListing, "-find", "/", "-type", "f")
 	for _, found := range driverFile.FindAllStringSubmatch(string(listing), -1) {

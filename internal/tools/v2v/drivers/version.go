@@ -59,8 +59,8 @@ func checkViostor(files map[string][]byte) error {
 func (c *Change) tellKeptViostor(b build) {
 	switch {
 	case b.corrupts():
-		c.tell("faulty disk driver", "Windows has the viostor of virtio-win %v, which can return wrong data under load. Replace it with %s before production use", b, goodViostor)
+		c.ask("faulty disk driver", "Windows has the viostor of virtio-win %v, which can return wrong data under load. Replace it with %s before production use", b, goodViostor)
 	case b == 0:
-		c.tell("disk driver version", "the version of the existing viostor is unreadable. Check it in Device Manager: some return wrong data, so use %s", goodViostor)
+		c.ask("disk driver version", "the version of the existing viostor is unreadable. Check it in Device Manager: some return wrong data, so use %s", goodViostor)
 	}
 }

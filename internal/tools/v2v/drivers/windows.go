@@ -88,9 +88,6 @@ func readFacts(ctx context.Context, system, software *hive) (f facts, err error)
 
 // install puts the drivers into the Windows on a volume.
 func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
-	if err := v.atRest(ctx); err != nil {
-		return err
-	}
 	system, err := v.openHive(ctx, systemHive)
 	if err != nil {
 		return err
@@ -109,6 +106,9 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	if err != nil {
 		return err
 	}
+	if taken, err = c.keepAccepted(taken, files, f.release, m.SecureBoot); err != nil {
+		return err
+	}
 	image, had, err := placeDiskDriver(ctx, v, f.diskDriver, files["viostor.sys"])
 	if err != nil {
 		return err
@@ -123,7 +123,11 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 			return err
 		}
 	}
-	if err := system.save(ctx, systemEdits(f.services, image)); err != nil {
+	changes := systemEdits(f.services, image)
+	if _, err := startBuiltIn(ctx, system, f.services, changes); err != nil { // so that the bus can be changed if viostor fails
+		return err
+	}
+	if err := system.save(ctx, changes); err != nil {
 		return err
 	}
 	if path, longer := withStage(f.devicePath); longer {
@@ -148,10 +152,10 @@ func (c *Change) tellDrivers(r release, taken []string, had bool) {
 	}
 	c.tell("first boot", `Windows installs %s from C:\Windows\%s, which may take minutes, and logs the result in %s.log there. Restart it once afterwards`, strings.Join(taken, ", "), stage, firstStart)
 	if r.build < 10240 {
-		c.tell("signatures", "%s does not automatically install drivers from untrusted publishers, which leaves it without a network: "+
-			"add the certificate of the ISO's netkvm.cat to Trusted Publishers in the source VM", r.name)
+		c.ask("signatures", "%s does not automatically install drivers from untrusted publishers, which leaves it without a network: "+
+			"add the certificate of the ISO's netkvm.cat to Trusted Publishers, or use an e1000 NIC", r.name)
 	}
-	c.tell("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO), and set static addresses on the new NIC. Antivirus software or a group policy may block new drivers`)
+	c.ask("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO). Antivirus software or a group policy may block new drivers`)
 }
 
 // placeDiskDriver sees to it that there is a viostor for the boot loader, and says where. One that is there stays: it may be newer, and be the very

@@ -1,6 +1,7 @@
 package drivers
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -30,6 +31,31 @@ func TestWithStage(t *testing.T) {
 	} {
 		if got, longer := withStage(text("", regExpandable, before).asText()); got != want || longer != (want != before) {
 			t.Errorf("%q becomes %q, %v", before, got, longer)
+		}
+	}
+}
+
+func TestWhichSignaturesWindowsAccepts(t *testing.T) {
+	for s, want := range map[signing][3]bool{
+		{}: {}, {whql: true}: {true, true, true}, {attested: true}: {false, true, true}, {cross: true}: {true, true, false},
+	} {
+		old, current := release{build: 9600}, release{build: 20348}
+		if got := [3]bool{s.rejectedBy(old, true) == "", s.rejectedBy(current, false) == "", s.rejectedBy(current, true) == ""}; got != want {
+			t.Errorf("%+v on Server 2012 R2, 2022, and 2022 with Secure Boot: %v", s, got)
+		}
+	}
+}
+
+func TestFallbackCopies(t *testing.T) {
+	for files, want := range map[string]string{
+		"debian/grubx64.efi": "debian/grubx64.efi:bootx64.efi",
+		"ubuntu/fbx64.efi ubuntu/grub.cfg ubuntu/grubx64.efi ubuntu/shimx64.efi": "ubuntu/grubx64.efi:grubx64.efi ubuntu/shimx64.efi:bootx64.efi",
+		"redhat/grub.conf redhat/grub.efi":                                       "redhat/grub.conf:bootx64.conf redhat/grub.efi:bootx64.efi",
+		"[a-z]/grubx64.efi dell/diagnostics.efi":                                 "",
+	} {
+		_, copies := fallbackCopies(strings.Fields(strings.ReplaceAll(" "+files, " ", " ::/efi/")))
+		if got := strings.NewReplacer("::/efi/", "", defaultFolder+"/", "").Replace(fmt.Sprint(copies)); got != "map["+want+"]" {
+			t.Errorf("%s: %s", files, got)
 		}
 	}
 }

@@ -83,6 +83,17 @@ func Reexec(ctx context.Context, j Job) error {
 
 // build runs on the sandbox's thread.
 func (j Job) build() error {
+	if err := j.mountSources(); err != nil {
+		return err
+	}
+	return errors.Join(
+		takeAlong("/etc/ld.so.cache"), bind(os.DevNull, os.DevNull, unix.MS_RDONLY),
+		mountTmpfs("/tmp", unix.MS_NOEXEC, "size=64m,nr_inodes=64,mode=1777"), copySelf(),
+	)
+}
+
+// mountSources makes a root with the job's files.
+func (j Job) mountSources() error {
 	if err := unshare(); err != nil {
 		return err
 	}
@@ -108,10 +119,7 @@ func (j Job) build() error {
 			return fmt.Errorf("bind-mount %s: %w", f.Name(), err)
 		}
 	}
-	return errors.Join(
-		takeAlong("/etc/ld.so.cache"), bind(os.DevNull, os.DevNull, unix.MS_RDONLY),
-		mountTmpfs("/tmp", unix.MS_NOEXEC, "size=64m,nr_inodes=64,mode=1777"), copySelf(),
-	)
+	return nil
 }
 
 // openSources opens the job's files and grants the sandbox's user access to them.

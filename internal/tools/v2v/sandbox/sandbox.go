@@ -42,6 +42,7 @@ type Box struct {
 	files *files
 	// nested is set in a process that Reexec has started. Its programs share its sandbox.
 	nested bool
+	proc   bool // see AddProc
 }
 
 // Open makes a sandbox, which takes root's rights or Job.Nested.
@@ -211,7 +212,11 @@ func (b *Box) Run(ctx context.Context, most int, program string, args ...string)
 	if err := b.start(cmd); err != nil {
 		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
 	}
-	err = cmd.Wait()
+	return b.wait(limited, cmd, program, out, complaint)
+}
+
+func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, complaint *bounded) ([]byte, error) {
+	err := cmd.Wait()
 	var exit *exec.ExitError
 	switch {
 	case limited.Err() != nil:
@@ -233,6 +238,9 @@ func (b *Box) start(cmd *exec.Cmd) error {
 		attr.Chroot, attr.Credential, attr.Cloneflags = root, &syscall.Credential{Uid: user, Gid: user}, unix.CLONE_NEWPID
 	}
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", append(cmd.Env, "LC_ALL=C.UTF-8"), attr
+	if b.proc {
+		mountProcFirst(cmd)
+	}
 	return b.do(cmd.Start)
 }
 

@@ -113,3 +113,19 @@ func TestJobHasAMemoryLimit(t *testing.T) {
 		t.Errorf("allocated %q: %v", &out, err)
 	}
 }
+
+func TestProcShowsOnlyOwnProcesses(t *testing.T) {
+	open(t)
+	b, err := OpenForVM(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if err := b.AddProc(); err != nil {
+		t.Fatal(err)
+	}
+	out, err := b.Run(t.Context(), 1000, "sh", "-c", "cd /proc; echo * 3>/tmp/list >/dev/fd/3; cat /tmp/list; id -u; id -G; grep CapPrm self/status")
+	if want := fmt.Sprintf("1 self thread-self\n%d\n%[1]d\nCapPrm:\t0000000000000000\n", user); err != nil || string(out) != want {
+		t.Errorf("got %q, want %q: %v", out, want, err)
+	}
+}

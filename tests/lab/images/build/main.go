@@ -1,6 +1,6 @@
 // Command build makes the lab's images ahead of the tests, and says where they are.
 //
-//	go run ./tests/lab/images/build [-cache DIR] [postgres|orthanc|server|client]...
+//	go run ./tests/lab/images/build [-cache DIR] [postgres|orthanc|server|client|vmware]...
 package main
 
 import (
@@ -47,6 +47,14 @@ func build(ctx context.Context, cache string, names []string) error {
 				return err
 			}
 			fmt.Fprintln(os.Stdout, name, img.Disk)
+		case "vmware":
+			for _, firmware := range []string{"uefi", "bios"} {
+				disk, err := images.VMware(ctx, cache, firmware, log.Printf)
+				if err != nil {
+					return err
+				}
+				fmt.Fprintln(os.Stdout, name, disk)
+			}
 		case "client":
 			tree, err := images.Client(ctx, cache, log.Printf)
 			if err != nil {
@@ -54,7 +62,7 @@ func build(ctx context.Context, cache string, names []string) error {
 			}
 			fmt.Fprintln(os.Stdout, name, tree.Dir)
 		default:
-			return fmt.Errorf("there is no image %q: postgres, orthanc, server and client are known", name)
+			return fmt.Errorf("there is no image %q: postgres, orthanc, server, client and vmware are known", name)
 		}
 	}
 	return nil

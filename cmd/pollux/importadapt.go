@@ -1,0 +1,189 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/drivers"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/linux"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+)
+
+// adaptation makes the copied disks boot. Its changes stay in memory until the guest can be created.
+type adaptation struct {
+	*move
+	status io.Writer
+	disks  []linux.Disk    // with their drafts
+	medium *drivers.Medium // nil: there is no ISO
+	editor *drivers.Editor // opened on demand
+}
+
+func (m *move) newAdaptation(ctx context.Context, status io.Writer) (a *adaptation, err error) {
+	a = &adaptation{move: m, status: status}
+	if m.virtioWin != "" {
+		if a.medium, err = drivers.Open(ctx, m.virtioWin); err != nil {
+			return nil, err
+		}
+		a.editor, a.medium.SecureBoot = a.medium.Editor, m.spec.Trust.SecureBoot
+	}
+	return a, nil
+}
+
+func (a *adaptation) close() {
+	if a.medium != nil {
+		a.medium.Close()
+	} else if a.editor != nil {
+		a.editor.Close()
+	}
+}
+
+func (a *adaptation) openEditor() error {
+	if a.editor == nil && a.noSandbox == nil {
+		a.editor, a.noSandbox = drivers.NewEditor()
+	}
+	return a.noSandbox
+}
+
+// add takes the next disk; nil is an empty one. Drivers are installed at once, so that a refusal need not wait for the other disks.
+func (a *adaptation) add(ctx context.Context, copied *diskimage.Prepared) error {
+	const emptyBytes = 1 << 20 // it only holds its place among the device names
+	content := io.NewSectionReader(bytes.NewReader(make([]byte, emptyBytes)), 0, emptyBytes)
+	if copied != nil {
+		content = copied.Disk()
+	}
+	sector, _ := a.spec.Disks[len(a.disks)].Blocks()
+	a.disks = append(a.disks, linux.Disk{Draft: sandbox.NewDraft(content, content.Size(), sandbox.Limits{Changed: linux.MaxChanged}), SectorBytes: sector})
+	if len(a.disks) > 1 || a.medium == nil {
+		return nil
+	}
+	a.forget(plannedDrivers)
+	change, err := a.medium.Prepare(ctx, a.reader(0))
+	if f := &a.facts; errors.Is(err, drivers.ErrSignature) && f.Bus != pact.BusVirtio && f.Model != pact.NICVirtio && !f.OldCluster {
+		f.VirtioWin = false
+		a.leave("virtio drivers", "none were installed: %v", errors.Unwrap(errors.Unwrap(err)))
+		a.choose()
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("disk 0: %w", err)
+	}
+	if err = a.apply(0, change); a.spec.Firmware != pact.FirmwareUEFI {
+		a.forget(drivers.BootLoader)
+	}
+	return err
+}
+
+func (a *adaptation) reader(disk int) *io.SectionReader {
+	return io.NewSectionReader(a.disks[disk], 0, a.disks[disk].Size())
+}
+
+func (a *adaptation) apply(disk int, change *drivers.Change) error {
+	a.left = append(a.left, change.Told...)
+	return change.Apply(a.disks[disk])
+}
+
+// hasPartition reports whether a disk has one for that use.
+func (a *adaptation) hasPartition(disk int, use diskimage.Use) bool {
+	table, _ := diskimage.Partitions(a.reader(disk)) // an unreadable table has none
+	return slices.ContainsFunc(table, func(p diskimage.Partition) bool { return p.Use == use })
+}
+
+// adapt runs when all disks are there. What it cannot check or change becomes a note, and only a known failure to boot is an error.
+func (a *adaptation) adapt(ctx context.Context) error {
+	if a.spec.Firmware == "" {
+		return nil
+	}
+	for _, step := range []func(context.Context) error{a.adaptWindows, a.adaptLinux, a.addFallbackLoader} {
+		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
+			return err
+		}
+	}
+	a.adapted = true
+	if a.choose(); a.choice.Outlook == devices.Fails && a.facts.Bus == "" {
+		return fmt.Errorf("the guest would not boot: %s. To import it as it is, specify --disk-bus", a.choice.Obstacle)
+	}
+	return nil
+}
+
+func (a *adaptation) adaptWindows(ctx context.Context) error {
+	f := &a.facts
+	if f.System == domain.Linux || f.VirtioWin || a.choice.Bus == pact.BusVirtio {
+		return nil
+	}
+	var change *drivers.Change
+	err := a.openEditor()
+	if err == nil {
+		change, err = a.editor.EnableBuiltIn(ctx, a.reader(0))
+	}
+	if err == nil {
+		f.System, f.Unchecked = domain.Windows, nil
+		return a.apply(0, change)
+	}
+	if f.System == domain.Windows {
+		f.Unchecked = err
+	}
+	return nil
+}
+
+func (a *adaptation) adaptLinux(ctx context.Context) (err error) {
+	f := &a.facts
+	if !a.inspects() {
+		return nil
+	}
+	if !a.convert && !a.hasPartition(0, diskimage.ForOthers) && !a.hasPartition(0, diskimage.ForEFI) {
+		f.Unchecked = errors.New("the boot disk has no partitions")
+		return nil
+	}
+	fmt.Fprintln(a.status, "Inspecting the system's drivers.")
+	switch f.Linux, f.Unchecked = linux.Inspect(ctx, a.disks); {
+	case !a.convert:
+		return nil
+	case f.Unchecked != nil:
+		return fmt.Errorf("--convert: inspect the system: %w", f.Unchecked)
+	case !f.Convertible():
+		a.leave("conversion", "skipped, because the system needs none or has no virtio 1.0 drivers to convert to")
+		return nil
+	}
+	fmt.Fprintln(a.status, "Converting the system with virt-v2v.")
+	if f.Linux, err = linux.Convert(ctx, a.disks, a.spec.Firmware == pact.FirmwareUEFI); err != nil {
+		return fmt.Errorf("--convert: %w", err)
+	}
+	f.Converted = true
+	a.leave("conversion", "virt-v2v has rebuilt the initramfs, adapted device names and removed the old hypervisor's tools. The first boot tries to install qemu-guest-agent")
+	return nil
+}
+
+func (a *adaptation) addFallbackLoader(ctx context.Context) error {
+	if a.spec.Firmware != pact.FirmwareUEFI {
+		return nil
+	}
+	var failure error
+	for disk := range a.disks {
+		if !a.hasPartition(disk, diskimage.ForEFI) {
+			continue
+		}
+		var change drivers.Change
+		boots, err := false, a.openEditor()
+		if err == nil {
+			boots, err = a.editor.AddFallbackLoader(ctx, a.reader(disk), &change)
+		}
+		if failure = cmp.Or(failure, err); boots {
+			return a.apply(disk, &change)
+		}
+	}
+	a.forget(drivers.BootLoader)
+	if a.doubtful = true; failure != nil {
+		a.ask(drivers.BootLoader, "EFI/BOOT/BOOTX64.EFI could not be checked with mtools: %v. If it is missing, add a boot entry in the firmware's menu", failure)
+	} else {
+		a.ask(drivers.BootLoader, "none was found on an EFI partition: add a boot entry in the firmware's menu, or try `pollux guest set NAME --firmware bios`")
+	}
+	return nil
+}

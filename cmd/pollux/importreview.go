@@ -1,0 +1,159 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+)
+
+// verdict is the first line of a review.
+func (m *move) verdict() string {
+	hardware := fmt.Sprintf("%s disks", m.choice.Bus)
+	if len(m.spec.Nets) > 0 {
+		hardware += fmt.Sprintf(" and %s NICs", m.choice.Model)
+	}
+	switch {
+	case m.refused != nil || m.choice.Outlook == devices.Fails:
+		return "The guest would not boot."
+	case m.doubtful || m.choice.Outlook == devices.Doubtful:
+		return "The guest gets " + hardware + ", but may not boot without the steps below."
+	case !m.adapted && m.inspects():
+		return "The guest should boot, probably with " + hardware + ". Its drivers are checked once the disks are copied."
+	}
+	return "The guest should boot, with " + hardware + "."
+}
+
+// notes are all that the review says, each once.
+func (m *move) notes() []domain.Left {
+	all := append([]domain.Left{}, m.choice.Notes...) // none is an empty list in JSON, too
+	for i, from := range m.images {
+		if here := diskName(i, m.choice.Bus); strings.HasPrefix(from.device, "vd") && from.device != here {
+			all = append(all, domain.Left{What: "disk " + from.name + ": device name", Why: "Linux names it /dev/" + here + " in the guest: mount file systems by UUID", Action: true})
+		}
+	}
+	for _, l := range m.left {
+		if !slices.Contains(all, l) {
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// splitNotes separates what the user must do from what is merely different.
+func splitNotes(notes []domain.Left) (actions, changes []domain.Left) {
+	for _, l := range merged(notes) {
+		if l.Action {
+			actions = append(actions, l)
+		} else {
+			changes = append(changes, l)
+		}
+	}
+	return actions, changes
+}
+
+func (m *move) showNotes(w io.Writer, notes []domain.Left) {
+	actions, changes := splitNotes(notes)
+	fmt.Fprintf(w, "%s\n\n", m.verdict())
+	showLeft(w, "TO DO", actions)
+	showLeft(w, "CHANGED OR OMITTED", changes)
+}
+
+// diskName is what Linux calls a disk of a guest that has all on one bus.
+func diskName(number int, bus pact.Bus) string {
+	if bus == pact.BusNVMe {
+		return fmt.Sprintf("nvme%dn1", number)
+	}
+	if bus == pact.BusSATA {
+		return "sd" + string(rune('a'+number%26))
+	}
+	return "vd" + string(rune('a'+number%26))
+}
+
+// cardName is what Linux with systemd calls a guest's network card: the cards have the first places on the PCI bus.
+func cardName(number int, n pact.NetSpec) string {
+	if n.SlotNumber != 0 {
+		return fmt.Sprintf("ens%d", n.SlotNumber)
+	}
+	return fmt.Sprintf("enp0s%d", number+1)
+}
+
+// show tells a person what the guest gets, and what is different there.
+func (m *move) show(w io.Writer, name string) {
+	m.showNotes(w, m.notes())
+	s := m.spec
+	boots := "disk (" + strings.ToUpper(s.Firmware) + ")"
+	if s.Trust.SecureBoot || s.Trust.TPM {
+		boots += ", with " + s.Trust.Words()
+	}
+	if s.Kernel != "" {
+		boots = "kernel " + s.Kernel
+	}
+	table(w, [][]string{{"GUEST", "MEMORY", "VCPUS", "BOOTS FROM"}, {name, bytesText(s.MemoryBytes), strconv.Itoa(s.CPUs), boots}})
+	if len(s.Disks) > 0 {
+		fmt.Fprintln(w)
+		rows := [][]string{{"DISK", "SIZE", "IN THE GUEST", "IMAGE"}}
+		for i, k := range s.Disks {
+			from := m.images[i]
+			image := from.source
+			switch {
+			case image == "":
+				image = "none (empty disk)"
+			case from.member != "":
+				image += ": " + from.member
+			}
+			rows = append(rows, []string{from.name, bytesText(k.SizeBytes), "/dev/" + diskName(i, k.Bus), image})
+		}
+		table(w, rows)
+	}
+	if len(s.Nets) > 0 {
+		fmt.Fprintln(w)
+		rows := [][]string{{"NIC", "MTU", "IN THE GUEST", "BRIDGE"}}
+		for i, n := range s.Nets {
+			mtu := ""
+			if n.MTU != 0 {
+				mtu = strconv.Itoa(n.MTU)
+			}
+			rows = append(rows, []string{n.MAC, mtu, cardName(i, n), n.Network()})
+		}
+		table(w, rows)
+	}
+	fmt.Fprintln(w)
+}
+
+// showLeft prints a table and an empty line, if there is something to tell.
+func showLeft(w io.Writer, title string, left []domain.Left) {
+	if len(left) == 0 {
+		return
+	}
+	rows := [][]string{{title, "EXPLANATION"}}
+	for _, l := range left {
+		rows = append(rows, []string{l.What, l.Why})
+	}
+	table(w, rows)
+	fmt.Fprintln(w)
+}
+
+// merged tells what has the same reason in one line.
+func merged(left []domain.Left) (out []domain.Left) {
+	const width = 60
+	subjects := map[string][]string{}
+	for _, l := range left {
+		if subjects[l.Why] == nil {
+			out = append(out, l)
+		}
+		subjects[l.Why] = append(subjects[l.Why], l.What)
+	}
+	for i, l := range out {
+		all := subjects[l.Why]
+		if out[i].What = strings.Join(all, ", "); len(out[i].What) > width && len(all) > 1 {
+			out[i].What, out[i].Why = l.What, l.Why+". The same goes for "+strings.Join(all[1:], ", ")
+		}
+	}
+	return out
+}

@@ -1,0 +1,63 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+
+	"golang.org/x/sys/unix"
+)
+
+// OpenForVM is Open for a program that starts a virtual machine. It also gets /dev/kvm, a /tmp in memory, and the
+// files of Job.Inputs.
+func OpenForVM(inputs map[string]string) (*Box, error) {
+	return newBox(func(b *Box) error {
+		if err := (Job{Inputs: inputs}).mountSources(); err != nil {
+			return err
+		}
+		err := errors.Join(takeAlong("/etc/ld.so.cache"), takeAlong("/etc/alternatives"), copyDevices("/dev/null", "/dev/urandom", "/dev/kvm"),
+			mountTmpfs("/tmp", unix.MS_NOEXEC, "size=2g,nr_inodes=1024,mode=1777"), os.Mkdir(root+"/var", 0o755), os.Symlink("/tmp", root+"/var/tmp"))
+		if err != nil {
+			return err
+		}
+		fd, err := mountFUSE()
+		if err != nil {
+			return err
+		}
+		return b.files.serve(fd)
+	})
+}
+
+// copyDevices gives the sandbox's user its own nodes for those of the devices that the host has.
+func copyDevices(paths ...string) error {
+	err := errors.Join(os.Mkdir(root+"/dev", 0o755), unix.Mount("pollux", root+"/dev", "tmpfs", unix.MS_NOSUID|unix.MS_NOEXEC, "size=4k,mode=0755"))
+	for _, path := range paths {
+		if st := (unix.Stat_t{}); err == nil && unix.Stat(path, &st) == nil {
+			err = errors.Join(unix.Mknod(root+path, unix.S_IFCHR|0o600, int(st.Rdev)), os.Chown(root+path, user, user))
+		}
+	}
+	return err
+}
+
+// Start starts a program that may run until ctx ends. prepare sets its standard files and environment.
+func (b *Box) Start(ctx context.Context, prepare func(*exec.Cmd), program string, args ...string) (*exec.Cmd, error) {
+	path, err := Find(program)
+	limiter, errLimiter := Find("prlimit")
+	if err := errors.Join(err, errLimiter); err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, limiter, append([]string{fmt.Sprint("--data=", JobMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", path}, args...)...)
+	prepare(cmd)
+	cmd.Env = append(cmd.Env, "PATH="+searchPath)
+	return cmd, b.start(cmd)
+}
+
+// TakeFault returns the first failure of a draft since the last call.
+func (b *Box) TakeFault() (err error) {
+	b.files.mu.Lock()
+	defer b.files.mu.Unlock()
+	err, b.files.failed = b.files.failed, nil
+	return err
+}
