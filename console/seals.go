@@ -75,7 +75,12 @@ type ArchiveRequest struct {
 
 // Archive returns the archive as a tar file, which has to be closed. If that ends without the file "manifest", it has broken off.
 func (c *Client) Archive(ctx context.Context, r ArchiveRequest) (io.ReadCloser, error) {
-	resp, err := c.do(ctx, http.MethodPost, "/seals/archive", r)
+	return c.stream(ctx, "/seals/archive", r)
+}
+
+// stream posts a request whose response is not JSON.
+func (c *Client) stream(ctx context.Context, path string, r any) (io.ReadCloser, error) {
+	resp, err := c.do(ctx, http.MethodPost, path, r)
 	if err != nil {
 		return nil, err
 	}

@@ -54,10 +54,10 @@ contents:
 overrides:
   deb:
     recommends: [ovmf, seabios, qemu-utils, swtpm]
-    suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso]
+    suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso, guestfish]
   rpm:
     recommends: [edk2-ovmf, seabios-bin, seavgabios-bin, qemu-img, swtpm]
-    suggests: [fence-agents-all]
+    suggests: [fence-agents-all, libguestfs]
 rpm:
   summary: Keep virtual machines running when their host dies
   buildhost: localhost

@@ -90,6 +90,9 @@ parts)
 	need restic restic
 	need nbdcopy libnbd-bin
 	need qemu-nbd qemu-utils
+	# Single files of backups. libguestfs needs a kernel for its appliance.
+	need guestfish guestfish
+	ls /boot/vmlinuz-* >/dev/null 2>&1 || missing="$missing linux-image-cloud-amd64"
 	need ansible-playbook ansible-core
 	# Proxies in front of the console.
 	need nginx nginx

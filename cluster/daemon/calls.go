@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
+	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/support"
@@ -60,6 +61,8 @@ func (d *Daemon) calls() []call {
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
+		{exports.OpenCall, everyMember, d.guests.Points.AnswerOpen},
+		{exports.ReadCall, everyMember, d.guests.Points.AnswerRead},
 		{library.ReadCall, hostsOnly, d.guests.Library.AnswerRead},
 		{library.ProgressCall, everyMember, d.guests.Library.AnswerProgress},
 		{restores.Call, everyMember, d.guests.DiskJobs.Answer},

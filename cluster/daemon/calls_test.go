@@ -42,6 +42,8 @@ var asked = map[string]string{
 
 	"refresh-tracking": "host",
 
+	"files-open":     "host witness",
+	"files-read":     "host witness",
 	"image-read":     "host", // a witness stores no images
 	"image-progress": "host witness",
 

@@ -42,6 +42,7 @@ type Guests struct {
 
 	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
 	Catalog   *catalog.Catalog      // lists and verifies their restore points
+	Points    *exports.Points       // opens those without restoring them
 	Library   *library.Library      // has their ISO images
 }
 
@@ -78,6 +79,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	}
 	g.Register, g.Control, g.Places = guests.NewRegister(parts), guests.NewControl(parts), guests.NewPlaces(parts)
 	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators, RefreshTracking: g.DiskJobs.RefreshTracking}
+	g.Points = &exports.Points{Config: d.cfg, Tasks: d.tasks, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Records: d.records, Signatures: d.signatures}
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Snapshots = backupjobs.NewSnapshots(plans)
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)

@@ -20,7 +20,7 @@ func TestEveryChangeHasADryRun(t *testing.T) {
 	exempt := map[string][]string{
 		"interactive":                     {"console", "guest console", "guest screen"},
 		"measures with guests of its own": {"bench", "demo", "demo keeper", "demo agent", "qualify", "qualify guest"},
-		"a daemon or a part of one":       {"host", "daemon", "witness", "dataplane", "fork", "dataplane-events", "dataplane-tpm", "import-image"},
+		"a daemon or a part of one":       {"host", "daemon", "witness", "dataplane", "fork", "dataplane-events", "dataplane-tpm", "import-image", "serve-files"},
 		"calls no operation": {"help", "vm run", "openapi", "guest screenshot", "events keys", "events verify", "config check", "version", "man-pages",
 			"disk check", "disk create", "disk export", "disk import", "disk info", "disk resize", "encryption new-key", "support-bundle"},
 	}

@@ -23,7 +23,7 @@ func (p *program) guestCommand() *cobra.Command {
 	addGroup(cmd, "Protection and placement", p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestDrillCommand(),
 		p.guestHostsCommand(), p.guestPlacementCommand(), p.guestRenewCommand())
 	addGroup(cmd, "Backups and snapshots", p.guestBackupCommand(), p.guestExportCommand(), p.guestRestoreCommand(),
-		p.guestRestorePointsCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
+		p.guestRestorePointsCommand(), p.guestFilesCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
 	addGroup(cmd, "Access and diagnostics", p.guestConsoleCommand(), p.guestScreenCommand(), p.guestScreenshotCommand(),
 		p.guestKeysCommand(), p.guestAgentCommand(), p.guestDumpCommand())
 	addGroup(cmd, "Hardware", p.guestSetCommand(), p.guestCPUCommand(), p.guestCDROMCommand(), p.guestBalloonCommand())

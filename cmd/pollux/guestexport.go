@@ -21,7 +21,7 @@ import (
 func (p *program) guestExportCommand() *cobra.Command {
 	var o export.Options
 	var room, timeout string
-	var stop bool
+	var stop, salvage bool
 	cmd := &cobra.Command{
 		Use:   "export NAME [-- PROGRAM ARGUMENT...]",
 		Short: "Export a guest's disks to backup software over NBD",
@@ -31,7 +31,10 @@ sockets (disk0.nbd and so on) in $POLLUX_EXPORT.
 
 With --since or --sums, the disks are scanned first. Changed ranges are listed in disk0.changed and so on, and in the
 block status context qemu:dirty-bitmap:changed. The exit code is 0 only if PROGRAM succeeded while the export was
-active.`,
+active.
+
+--point serves a backup, snapshot or site copy instead, decrypted, on a host that stores it. Reading a damaged block
+ends the export, unless you pass --salvage.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) > 1 && cmd.ArgsLenAtDash() != 1 {
 				return usagef("specify the guest name, and the backup program after --")
@@ -43,13 +46,17 @@ active.`,
 			o.Guest, o.Program = args[0], args[1:]
 			r := console.ExportRequest{Operator: operator(), DryRun: isDryRun(cmd)}
 			switch {
-			case stop && (len(o.Program) > 0 || slices.ContainsFunc([]string{"since", "sums", "room", "timeout"}, cmd.Flags().Changed)):
+			case stop && (len(o.Program) > 0 || slices.ContainsFunc([]string{"since", "sums", "room", "timeout", "point", "salvage"}, cmd.Flags().Changed)):
 				return usagef("--stop cannot be combined with other export flags or a program")
 			case stop:
 				return p.stopExport(cmd, o.Guest)
 			case o.Sums != "" && len(o.Program) == 0:
 				return usagef("--sums is written only after a backup program succeeds: specify one after --")
-			case p.remote != nil:
+			case o.Point == "" && (salvage || cmd.Flags().Changed("point")):
+				return usagef("specify --point with an ID from `pollux guest restore-points %s`", plain.Shell(o.Guest))
+			case o.Point != "" && cmd.Flags().Changed("room"):
+				return usagef("a restore point needs no buffer: omit --room")
+			case p.remote != nil && o.Point == "":
 				return usagef("the sockets are on the replica's host: run this command there")
 			}
 			if r.RoomBytes, err = optionBytes("room", room); err != nil {
@@ -61,6 +68,9 @@ active.`,
 			if _, err := exports.Limits(cmp.Or(r.RoomBytes, -1), r.TimeoutSeconds); cmp.Or(err, names.Guest(o.Guest)) != nil {
 				return usagef("%w", cmp.Or(err, names.Guest(o.Guest)))
 			}
+			if o.Point != "" {
+				return p.exportPoint(cmd, o, salvage, cmp.Or(time.Duration(r.TimeoutSeconds)*time.Second, exports.DefaultTime))
+			}
 			if r.DryRun {
 				_, _, err := p.client().Export(cmd.Context(), o.Guest, r)
 				return p.wouldDo(cmd, &r, err, "guest "+o.Guest+": export its disks")
@@ -69,11 +79,13 @@ active.`,
 		},
 	}
 	f := p.withKeys(cmd, &o.Keys).Flags()
+	f.StringVar(&o.Point, "point", "", "ID of a restore point to export instead of the current disks")
+	salvageFlag(cmd, &salvage)
 	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
 	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
 	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to state_dir")
 	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "time limit for the export")
-	f.BoolVar(&stop, "stop", false, "stop the running export, from any member")
+	f.BoolVar(&stop, "stop", false, "stop the export of the current disks, from any member")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -82,11 +94,7 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 	if _, err := p.client().Guest(ctx, o.Guest); err != nil { // before anything is made beside the daemon's socket
 		return err
 	}
-	o.Stdout, o.Stderr = unwatched(cmd.OutOrStdout()), unwatched(cmd.ErrOrStderr())
-	if o.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(p.socket), "export", o.Guest)); err != nil {
-		return err
-	}
-	e, err := export.Prepare(o)
+	e, err := p.prepareExport(cmd, &o, filepath.Join("export", o.Guest))
 	if err != nil {
 		return err
 	}
@@ -101,6 +109,19 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 	if err != nil {
 		return fmt.Errorf("the export did not start: %w", cmp.Or(context.Cause(ctx), err))
 	}
+	return p.serveExport(ctx, e, o, m)
+}
+
+// prepareExport puts the sockets into dir, beside the daemon's.
+func (p *program) prepareExport(cmd *cobra.Command, o *export.Options, dir string) (_ *export.Export, err error) {
+	o.Stdout, o.Stderr = unwatched(cmd.OutOrStdout()), unwatched(cmd.ErrOrStderr())
+	if o.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(p.socket), dir)); err != nil {
+		return nil, err
+	}
+	return export.Prepare(*o)
+}
+
+func (p *program) serveExport(ctx context.Context, e *export.Export, o export.Options, m export.Moment) error {
 	export.LowerPriority()
 	p.notice.stop() // the streams belong to the backup program now
 	tell := o.Stdout

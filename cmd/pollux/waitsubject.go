@@ -23,7 +23,9 @@ var clusterWaits = map[string]string{
 	"guest create":          "the hosts to set up {guest}",
 	"guest drill":           "the drill of {guest} to finish",
 	"guest dump":            "the memory of {guest} to be written to {2}",
-	"guest export":          "the replica of {guest} to respond",
+	"guest files list":      "a host to open the restore point of {guest}",
+	"guest files copy":      "the files of {guest} to be copied",
+	"guest export":          "the disks of {guest} to be opened",
 	"guest hosts":           "{guest} to move to the hosts {2}",
 	"guest keys":            "{guest} to receive the keys",
 	"guest protect":         "the replica of {guest} to be synchronized",
@@ -70,7 +72,7 @@ var localWaits = map[string]string{
 
 // withoutNotice are daemons and their helpers, consoles, commands that narrate their own progress, and those that only print.
 var withoutNotice = []string{
-	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "import-image", "demo agent", "demo keeper", "qualify guest",
+	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "import-image", "serve-files", "demo agent", "demo keeper", "qualify guest",
 	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify",
 	"encryption new-key", "man-pages", "openapi", cobra.ShellCompRequestCmd,
 }

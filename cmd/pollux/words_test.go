@@ -75,6 +75,8 @@ var commandLines = map[string]string{
 	"backup plan set":       "ehr --to /srv --when SCHEDULE --zone UTC",
 	"backup stop":           "ehr",
 	"guest backup":          "ehr /srv --dry-run",
+	"guest files list":      "ehr 3f9a1c07b2e4",
+	"guest files copy":      "ehr 3f9a1c07b2e4 /disk0/etc . --dry-run",
 	"guest export":          "ehr --stop",
 	"guest drill":           "ehr --address 10.0.0.5/24 --probe tcp:443 --dry-run",
 	"guest balloon":         "ehr 64M",
@@ -182,7 +184,7 @@ var askNobody = map[string]string{
 	"config check":   "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "tells of itself",
 	"disk check": "reads files", "disk create": "writes a file", "disk export": "writes a file", "disk import": "writes a file", "disk info": "reads a file", "disk resize": "writes a file",
 	"init": "founds a cluster", "setup": "founds a cluster, or joins one", "join": "speaks to another machine", "recover": "reads this machine's log", "host": "is the daemon", "daemon": "is the daemon", "witness": "is the daemon",
-	"import-image": "is the daemon's", "dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
+	"serve-files": "is the daemon's", "import-image": "is the daemon's", "dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
 	"qualify": "has a report, whose texts are tried beside it", "qualify guest": "is a part of that",
 }
 

@@ -66,7 +66,7 @@ func TestRoomsDependOneWay(t *testing.T) {
 		{"lockstep", server + "alert"},
 		{"replica"},
 		{"dataplane", "console", server + "overview", tools + "appliance", tools + "export", tools + "setup", tools + "v2v"},
-		{server + "api", server + "bundle", tools + "trial"},
+		{server + "api", server + "bundle", tools + "filerestore", tools + "trial"},
 		{server + "web", tools + "qualify"},
 		{server + "member"},
 		{"cmd", "member"},

@@ -1,5 +1,5 @@
 // Package exports connects a reader on this host with a moment of a guest's disks, which the guest's replica keeps for as long as the connection lasts.
-// The daemon passes the bytes on and understands none of them.
+// The daemon passes the bytes on and understands none of them. Points does the same for restore points and their files.
 //
 // Invariants. An export begins only after the event log has it, and only while the host has memory to spare. Nothing is kept of it but in the
 // replica's process, whose status tells of it.

@@ -72,17 +72,25 @@ func (k Keys) Open(f io.ReaderAt, size int64) (*io.SectionReader, PublicKey, err
 	if err != nil {
 		return nil, "", err
 	}
-	r, n, err := age.DecryptReaderAt(f, size, age.NewInjectedFileKeyIdentity(fileKey))
+	file := &batchedFile{ReaderAt: f}
+	r, n, err := age.DecryptReaderAt(file, size, age.NewInjectedFileKeyIdentity(fileKey))
 	if err != nil {
 		return nil, "", err
 	}
-	return io.NewSectionReader(fullReader{r}, 0, n), used, nil
+	file.payload = size - n - chunks(n)*(sealedChunk-plainChunk)
+	return io.NewSectionReader(fullReader{r, file}, 0, n), used, nil
 }
 
 // fullReader reports io.EOF only for short reads, as files do.
-type fullReader struct{ io.ReaderAt }
+type fullReader struct {
+	io.ReaderAt
+	file *batchedFile
+}
 
 func (r fullReader) ReadAt(p []byte, off int64) (int, error) {
+	if len(p) > plainChunk {
+		defer r.file.prefetch(off, off+int64(len(p)))()
+	}
 	n, err := r.ReaderAt.ReadAt(p, off)
 	if n == len(p) && err == io.EOF {
 		err = nil

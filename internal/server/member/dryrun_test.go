@@ -132,6 +132,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 		"balloon": `"memory_bytes":1048576`, "agent": `"command":"ping"`, "console": `"text":"x"`, "drill": `"address":"10.0.0.2/24","probes":["tcp:80"]`,
 		"fault": `"fault":"process","process":{"kind":"kill"},"confirm":"off"`, "drill-plan": `"schedule":"never"`, "backup": `"directory":"relative"`,
 		"switch-control": `"switch_control":true`, "start": `"host":"b"`, "scan-backups": `"directory":"` + dir + `/missing"`,
+		"list-files": `"point":"none"`, "read-files": `"point":"none","path":"C:"`, "export-point": "",
 		"revert": `"snapshot":"none","confirm":"off"`, "clone": `"as":"g"`, "restore": `"directory":"` + dir + `","confirm":"off"`,
 	} {
 		d.refuses(route, "off", body)

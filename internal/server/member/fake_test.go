@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -43,6 +44,10 @@ func TestMain(m *testing.M) {
 			panic(syscall.Exec(program, os.Args, os.Environ()))
 		}
 		hangingImporter()
+		return
+	}
+	if len(os.Args) == 2 && os.Args[1] == exports.FilesCommand {
+		fakeFileReader()
 		return
 	}
 	if len(os.Args) == 4 && os.Args[1] == daemonArg {

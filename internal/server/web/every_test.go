@@ -78,6 +78,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/delete-snapshot": doneTo("kept", "delete-snapshot", url.Values{"name": {"kept"}, "snapshot": {"before"}}),
 	"POST /api/v1/guests/{name}/cancel":          doneTo("kept", "cancel", url.Values{"for": {"twin"}}),
 
+	"POST /api/v1/guests/{name}/read-files":        {"/guests/reports/files/3f9a1c07b2e4", url.Values{"file": {"/disk0/x"}}, "/guests/reports/restore-points", `href="/guests/reports/files/3f9a1c07b2e4"`},
 	"POST /api/v1/guests/{name}/scan-backups":      {"/guests/reports/scan-backups", url.Values{"directory": {"/b"}}, "/guests/reports/restore-points", `action="/guests/reports/scan-backups"`},
 	"POST /api/v1/guests/{name}/snapshot-schedule": doneTo("ehr-web", "snapshot-schedule", url.Values{"when": {"daily 02:00"}, "days": {"7"}}),
 
@@ -123,20 +124,22 @@ var given = map[string]struct {
 
 // leftOut are the others, and why no page gives them.
 var leftOut = map[string]string{
-	"DELETE /api/v1/session":             "programs log out with it; pages post to /leave",
-	"PUT /api/v1/images/{name}":          "the script of /images streams the file to the API itself",
-	"POST /api/v1/trials":                "the guest of a trial is there for as long as the program that has asked: `pollux qualify`",
-	"POST /api/v1/members/{name}/survey": "a question: the form of a new guest asks it",
-	"POST /api/v1/members/{name}/link":   "it loads a link to measure it, for `pollux qualify`",
-	"POST /api/v1/guests/{name}/export":  "its reader is a program on the host: `pollux guest export`",
-	"POST /api/v1/qualifications":        "`pollux qualify` tells its result",
-	"POST /api/v1/memory-errors":         "a machine's own tools report its errors",
-	"POST /api/v1/host-shutdown":         "a machine asks it when it shuts down. Maintenance is for people",
-	"POST /api/v1/certificates/copy":     "the copy of the key is a file of whoever confirms it",
-	"POST /api/v1/certificates/renew":    "members renew theirs by themselves, and a key that was stolen is replaced on its host",
-	"POST /api/v1/users/{name}/password": "`pollux user password`",
-	"POST /api/v1/users/{name}/codes":    "`pollux user codes`",
-	"POST /api/v1/users/{name}/logout":   "`pollux user logout`",
+	"DELETE /api/v1/session":                  "programs log out with it; pages post to /leave",
+	"PUT /api/v1/images/{name}":               "the script of /images streams the file to the API itself",
+	"POST /api/v1/trials":                     "the guest of a trial is there for as long as the program that has asked: `pollux qualify`",
+	"POST /api/v1/members/{name}/survey":      "a question: the form of a new guest asks it",
+	"POST /api/v1/members/{name}/link":        "it loads a link to measure it, for `pollux qualify`",
+	"POST /api/v1/guests/{name}/export-point": "`pollux guest export --point`",
+	"POST /api/v1/guests/{name}/list-files":   "a question: the page of a folder asks it",
+	"POST /api/v1/guests/{name}/export":       "its reader is a program on the host: `pollux guest export`",
+	"POST /api/v1/qualifications":             "`pollux qualify` tells its result",
+	"POST /api/v1/memory-errors":              "a machine's own tools report its errors",
+	"POST /api/v1/host-shutdown":              "a machine asks it when it shuts down. Maintenance is for people",
+	"POST /api/v1/certificates/copy":          "the copy of the key is a file of whoever confirms it",
+	"POST /api/v1/certificates/renew":         "members renew theirs by themselves, and a key that was stolen is replaced on its host",
+	"POST /api/v1/users/{name}/password":      "`pollux user password`",
+	"POST /api/v1/users/{name}/codes":         "`pollux user codes`",
+	"POST /api/v1/users/{name}/logout":        "`pollux user logout`",
 }
 
 func doneTo(guest, order string, fields url.Values) (g struct {

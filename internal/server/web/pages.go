@@ -25,6 +25,7 @@ func pages() []page {
 		{path: "/guests/{name}/history", name: "guesthistory", look: historyTab.look((*guestBody).past)},
 		{path: "/guests/{name}/load", name: "load", look: lookGuestLoad},
 		{path: "/guests/{name}/restore-points", name: "restorepoints", look: lookRestorePoints},
+		{path: "/guests/{name}/files/{point}", name: "guestfiles", fixed: true, look: lookFiles},
 		{path: "/guests/{name}/evidence", name: "evidence", fixed: true, look: lookEvidence},
 		{path: "/guests/{name}/labels", name: "sheet", fixed: true, look: lookLabels},
 		{path: "/guests/{name}/console", name: "console", look: lookConsole},

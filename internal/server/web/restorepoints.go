@@ -46,7 +46,7 @@ func lookRestorePoints(v *visit) (*view, error) {
 // pointList is a table of restore points.
 type pointList struct {
 	Page, Restore, Action string
-	MayRestore            bool
+	MayRestore, MayBrowse bool
 	Points                []console.RestorePoint
 	Older                 int    // how many are not listed
 	Problem               string // why there is no list
@@ -61,7 +61,7 @@ func (v *visit) pointList(name string, g *console.Guest, points []console.Restor
 	} else if !restorable(g) {
 		restore, action = page+"/do/restore-as?", "Restore as a new guest"
 	}
-	return pointList{Page: page, Restore: restore + "point=", Action: action, MayRestore: v.who.can(api.RestoreGuest), Points: points}
+	return pointList{Page: page, Restore: restore + "point=", Action: action, MayRestore: v.who.can(api.RestoreGuest), MayBrowse: v.who.can(api.ListFiles), Points: points}
 }
 
 // pointsShown is how many restore points the backups tab lists.

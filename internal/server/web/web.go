@@ -67,6 +67,7 @@ func New(api API, members func() []Member) *Web {
 	w.mux.HandleFunc("POST /guests/{name}/screen/input", w.input)
 	w.mux.HandleFunc("GET /events/{file}", w.export)
 	w.mux.HandleFunc("POST /seals/archive", w.archive)
+	w.mux.HandleFunc("POST /guests/{name}/files/{point}", w.downloadFiles)
 	w.mux.HandleFunc("POST /support", w.supportBundle)
 	w.mux.HandleFunc("GET /reports/report.csv", w.download)
 	w.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {

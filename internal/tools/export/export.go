@@ -26,6 +26,7 @@ const programGrace = 10 * time.Second
 // Options say how a guest's disks are offered.
 type Options struct {
 	Guest string
+	Point string // the ID of a restore point; "": the present disks
 	// Dir gets the sockets and the lists. It is an absolute path, and is emptied before and afterwards.
 	Dir string
 	// Since is a file of sums, or an image of a backup, with which the disks are compared. Sums is where theirs go once Program has succeeded. With
@@ -99,7 +100,9 @@ func (e *Export) takeDir() error {
 		return err
 	}
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		dir.Close()
+		if dir.Close(); e.o.Point != "" {
+			return fmt.Errorf("the restore point is already being exported in %s", e.o.Dir)
+		}
 		return fmt.Errorf("the guest's disks are already being exported: stop the export with `pollux guest export %s --stop`", plain.Shell(e.o.Guest))
 	}
 	e.lock = dir

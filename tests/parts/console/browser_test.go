@@ -92,6 +92,7 @@ var shown = []struct {
 	{"receiver-collector", "/new-receiver/collector", night},
 	{"create", "/create", night},
 	{"join", "/join", night},
+	{"files", "/guests/reports/files/3f9a1c07b2e4?path=/disk0p2/Users/jane", func() *invented.Site { return night().WithRestorePoints("reports") }},
 	{"restore-points", "/guests/reports/restore-points", func() *invented.Site { return night().WithRestorePoints("reports") }},
 	{"order-restore", "/guests/reports/do/restore?point=3f9a1c07b2e4", func() *invented.Site { return night().WithRestorePoints("reports") }},
 	{"restore", "/restore", night},

@@ -133,7 +133,10 @@ func (f *file) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn,
 
 func (f *file) Read(_ context.Context, _ fs.FileHandle, p []byte, at int64) (fuse.ReadResult, syscall.Errno) {
 	n, err := f.draft.ReadAt(p, at)
-	return fuse.ReadResultData(p[:n]), f.of.errno(err)
+	if errno := f.of.errno(err); errno != 0 {
+		return nil, errno // with a result, the library would report success
+	}
+	return fuse.ReadResultData(p[:n]), 0
 }
 
 func (f *file) Write(_ context.Context, _ fs.FileHandle, p []byte, at int64) (uint32, syscall.Errno) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -127,5 +128,14 @@ func TestProcShowsOnlyOwnProcesses(t *testing.T) {
 	out, err := b.Run(t.Context(), 1000, "sh", "-c", "cd /proc; echo * 3>/tmp/list >/dev/fd/3; cat /tmp/list; id -u; id -G; grep CapPrm self/status")
 	if want := fmt.Sprintf("1 self thread-self\n%d\n%[1]d\nCapPrm:\t0000000000000000\n", user); err != nil || string(out) != want {
 		t.Errorf("got %q, want %q: %v", out, want, err)
+	}
+}
+
+func TestAFailedReadReachesTheProgram(t *testing.T) {
+	b := open(t)
+	path, _ := b.Show(NewDraft(strings.NewReader("short"), 1<<20, Limits{}))
+	cmd, err := b.Start(t.Context(), func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), io.Discard, io.Discard }, "cat", path)
+	if err != nil || cmd.Wait() == nil {
+		t.Errorf("cat has succeeded, or not started: %v", err)
 	}
 }

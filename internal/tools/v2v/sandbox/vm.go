@@ -53,11 +53,3 @@ func (b *Box) Start(ctx context.Context, prepare func(*exec.Cmd), program string
 	cmd.Env = append(cmd.Env, "PATH="+searchPath)
 	return cmd, b.start(cmd)
 }
-
-// TakeFault returns the first failure of a draft since the last call.
-func (b *Box) TakeFault() (err error) {
-	b.files.mu.Lock()
-	defer b.files.mu.Unlock()
-	err, b.files.failed = b.files.failed, nil
-	return err
-}

@@ -16,5 +16,11 @@ func (s *Site) WithRestorePoints(guest string) *Site {
 		},
 		{"id": "c41e88d0f675", "kind": "snapshot", "status": "unavailable", "time": ago(2), "hosts": []string{"b"}, "name": "before-upgrade", "memory": true, "bytes": 44 << 30},
 	}})
+	s.Set("/guests/"+guest+"/list-files", M{"next": "latest", "files": []M{
+		{"name": "<b>&Archive #1", "type": "folder", "modified": ago(900)},
+		{"name": "Befund Müller 診断.pdf", "type": "file", "size_bytes": 3 << 20, "modified": ago(30)},
+		{"name": "CT.1.2.840.113619.2.55.3.604688119.969.1268071029.320.1.2.840.113619.dcm", "type": "file", "size_bytes": 512, "modified": ago(26)},
+		{"name": "latest", "type": "link", "detail": "Befund Müller 診断.pdf", "modified": ago(30)},
+	}})
 	return s
 }

@@ -1,0 +1,66 @@
+package exports
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/tasks"
+)
+
+// Points opens restore points without restoring them. Other processes read the images; the daemon only keeps them from being deleted.
+type Points struct {
+	Config     *config.Config
+	Tasks      *tasks.Group
+	Catalog    *catalog.Catalog
+	Peers      *peers.Client
+	Log        *operators.Log
+	Records    *records.Recorder
+	Signatures *operators.Signatures
+
+	mu       sync.Mutex
+	sessions []*session
+}
+
+// Source tells another process on this host how to open a restore point.
+type Source struct {
+	Point   restorepoint.Point
+	Targets hostfile.Targets
+	KeysDir string
+}
+
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, args...))
+}
+
+// Find returns a point that can be opened. A damaged one can: all that is read is verified.
+func (p *Points) Find(guest, id string) (restorepoint.Point, error) {
+	points := p.Catalog.List(guest)
+	if !slices.ContainsFunc(points, func(point restorepoint.Point) bool { return point.ID == id }) {
+		return restorepoint.Point{}, refuse("there is no restore point %.40q: choose an ID from `pollux guest restore-points %s`", id, plain.Shell(guest))
+	}
+	point, _, err := restorepoint.Request{ID: id}.Select(points)
+	if err != nil {
+		return point, refuse("%w", err)
+	}
+	return point, nil
+}
+
+// Local is Find for a point on this host.
+func (p *Points) Local(guest, id string) (Source, error) {
+	point, err := p.Find(guest, id)
+	if err == nil && !slices.Contains(point.Hosts, p.Config.Name) {
+		err = refuse("the restore point is on %s: run this command there", strings.Join(point.Hosts, " or "))
+	}
+	return Source{point, p.Config.DumpTargets(), p.Config.KeysDir()}, err
+}
