@@ -33,8 +33,8 @@ type DiskJob struct {
 	Error string `json:"error,omitempty"` // with Done: why it has failed
 	// Index, with Done, is that of Raft's log on its host by then.
 	Index uint64 `json:"index,omitempty"`
-	// Lost is what a salvage could not restore.
-	Lost []LostRange `json:"lost,omitempty"`
+	// Lost is what a salvage could not restore. The pointer keeps DiskJob comparable.
+	Lost *[]LostRange `json:"lost,omitempty"`
 }
 
 // Steps of a DiskJob that other members act on. Released versions report the same texts.

@@ -20,3 +20,11 @@ func (r LostRange) End() int64 { return r.Offset + r.Bytes }
 func (r LostRange) String() string {
 	return strings.TrimSpace(fmt.Sprintf("%s bytes %d-%d: %d lost and replaced with zeros", r.Disk, r.Offset, r.End()-1, r.LostBytes))
 }
+
+// LostRanges returns Lost, or nil.
+func (j DiskJob) LostRanges() []LostRange {
+	if j.Lost == nil {
+		return nil
+	}
+	return *j.Lost
+}

@@ -255,7 +255,7 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 		case i >= 0 && all[i].Error != "":
 			return errors.New(all[i].Error)
 		case i >= 0 && all[i].Done:
-			b.Lost = all[i].Lost
+			b.Lost = all[i].LostRanges()
 			return nil
 		case i >= 0:
 			heard, step = time.Now(), " (it "+all[i].Step+")"
@@ -283,7 +283,7 @@ func showDiskJobs(w io.Writer, jobs []console.DiskJob) {
 		case !j.Done:
 			fmt.Fprintf(w, "a %s for %s on %s %s (%d%%)\n", j.Kind, j.Guest, j.Host, j.Step, j.Percent())
 		}
-		showLost(w, j.Lost)
+		showLost(w, j.LostRanges())
 	}
 }
 

@@ -126,7 +126,7 @@ func (d *Desk) end(j *job, err error) {
 	}
 	if err != nil {
 		detail["error"] = err.Error()
-	} else if lost := j.now().Lost; lost != nil {
+	} else if lost := j.now().LostRanges(); lost != nil {
 		detail["lost_ranges"], detail["lost_bytes"] = lost, lostBytes(lost)
 	}
 	d.p.Records.Note(kind, j.Guest, 0, detail)

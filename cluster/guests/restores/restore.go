@@ -121,7 +121,9 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 	j.step(hostinfo.StepWriteDisks)
 	err = from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
 	d.reportDamage(ctx, j.From.Guest, from)
-	j.set(func(t *hostinfo.DiskJob) { t.Lost = from.lost() })
+	if lost := from.lost(); lost != nil {
+		j.set(func(t *hostinfo.DiskJob) { t.Lost = &lost })
+	}
 	return suggestSalvage(err)
 }
 

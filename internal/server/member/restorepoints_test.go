@@ -83,7 +83,8 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	}
 	jobs, err := p.w.client.DiskJobs(t.Context())
 	if !slices.ContainsFunc(jobs, func(j console.DiskJob) bool {
-		return len(j.Lost) == 1 && j.Lost[0].Disk == "disk0" && j.Lost[0].Offset == 0
+		lost := j.LostRanges()
+		return len(lost) == 1 && lost[0].Disk == "disk0" && lost[0].Offset == 0
 	}) {
 		t.Errorf("no job lists the lost block: %+v, %v", jobs, err)
 	}
