@@ -72,7 +72,7 @@ func (g *guestfish) stream(use func(io.Reader) error, command string, args ...st
 	if g.broken {
 		return errExited
 	}
-	line, marker := []byte("-"+command), rand.Text()+"\n" // with the hyphen, guestfish survives an error
+	line, marker := []byte("-"+command), rand.Text() // with the hyphen, guestfish survives an error
 	for _, arg := range args {
 		line = append(line, ` "`...)
 		for _, b := range []byte(arg) {
@@ -80,8 +80,8 @@ func (g *guestfish) stream(use func(io.Reader) error, command string, args ...st
 		}
 		line = append(line, '"')
 	}
-	_, _ = fmt.Fprintf(g.stdin, "%s\necho %s", line, marker) // reading fails too
-	out := &delimited{from: g.stdout, marker: []byte(marker)}
+	_, _ = g.stdin.Write(fmt.Appendln(append(line, '\n'), "echo", marker)) // reading fails too
+	out := &delimited{from: g.stdout, marker: []byte(marker + "\n")}
 	err := use(out)
 	if err == nil {
 		_, err = io.Copy(io.Discard, out)
