@@ -39,6 +39,10 @@ func OpenForGuestfs(ctx context.Context) (*Box, error) {
 	inputs := map[string]string{applianceDir + "/README.fixed": marker}
 	for _, name := range []string{"/kernel", "/initrd", "/root"} {
 		inputs[applianceDir+name] = built + name
+		// The kernel's copy has the date of its package, for which supermin would rebuild every time.
+		if err := os.Chtimes(built+name, time.Time{}, time.Now()); err != nil {
+			return nil, err
+		}
 	}
 	return OpenForVM(inputs)
 }
