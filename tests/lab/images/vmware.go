@@ -11,11 +11,13 @@ import (
 
 var vmwareRecipe = &recipe{name: "vmware", parent: guestRecipe, steps: []step{{script: "postgres.sh"}, {"postgres-data.sh", true}, {script: "vmware.sh"}}}
 
-// growESP moves the EFI partition to 64 MiB of new space at the end of the disk. virt-v2v wants 10 MB free in every file system.
+// growESP moves the EFI partition to 64 MiB of new space at the end of the disk. virt-v2v wants 10 MB free in every file system,
+// and the grub.cfg that comes with the signed GRUB of a default installation.
 const growESP = `set -e
 PATH=$PATH:/usr/sbin
 cd "$(dirname "$0")"
 mcopy -s -i "$0@@1M" ::EFI .
+printf 'search --label --set=root root\nconfigfile /boot/grub/grub.cfg\n' >EFI/debian/grub.cfg
 end=$(($(stat -c %s "$0") / 1048576 + 1))
 truncate -s $((end + 65))M "$0"
 sfdisk -q --relocate gpt-bak-std "$0"

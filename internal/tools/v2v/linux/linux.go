@@ -134,6 +134,9 @@ func Convert(ctx context.Context, disks []Disk, uefi bool) (*System, error) {
 	description = append(description, "</devices></domain>"...)
 	path, _ := box.Show(sandbox.NewDraft(bytes.NewReader(description), int64(len(description)), sandbox.Limits{}))
 	if _, err := box.RunGuestfs(ctx, convertTime, converter, "--quiet", "--root", "first", "-i", "libvirtxml", path); err != nil {
+		if uefi && strings.Contains(err.Error(), "no bootloader detected") {
+			err = errors.New("virt-v2v needs a grub.cfg under /boot/efi/EFI: install the signed GRUB in the source VM (Debian: grub-efi-amd64-signed), and import again")
+		}
 		return nil, err
 	}
 	s, err := Inspect(ctx, disks)
