@@ -34,7 +34,7 @@ func TestMachineWithSATAAndE1000(t *testing.T) {
 	if err := errors.Join(other.LoadState(<-states), m.Remove(30), m.Remove(29), m.Reset(nil), m.Stop()); err != nil {
 		t.Fatal(err)
 	}
-	for slot, want := range map[int]uint32{1: intel, 2: virtioDisk, 3: sata, 28: intel, 29: intel, 30: sata} {
+	for slot, want := range map[uint32]uint32{1: intel, 2: virtioDisk, 3: sata, 28: intel, 29: intel, 30: sata} {
 		if got := inSlot(other, slot); got != want {
 			t.Errorf("slot %d has %#x", slot, got)
 		}

@@ -30,8 +30,9 @@ boot
 `
 
 // runIPXE boots from the first of two disks. SeaBIOS would prefer the empty virtio disk if the boot order did not name the SATA disk.
+// Its serial console loses the last character before a reboot.
 const runIPXE = `set -e
-mkdir /www && cp /ipxe.lkrn /www && printf '#!ipxe\necho the download runs\nreboot\n' >/www/second && truncate -s 1M /empty
+mkdir /www && cp /ipxe.lkrn /www && printf '#!ipxe\necho the download runs...\nreboot\n' >/www/second && truncate -s 1M /empty
 tunctl -t tap0 && ifconfig tap0 10.9.0.1 netmask 255.255.255.0 up
 httpd -p 10.9.0.1:80 -h /www </dev/null >/dev/null 2>&1
 for firmware in uefi bios; do
