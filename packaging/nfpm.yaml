@@ -54,7 +54,7 @@ contents:
 overrides:
   deb:
     recommends: [ovmf, seabios, qemu-utils, swtpm]
-    suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso, guestfish]
+    suggests: [fence-agents, redis-tools, ntfs-3g, libwin-hivex-perl, mtools, xorriso, virt-v2v, nbdkit, guestfish]
   rpm:
     recommends: [edk2-ovmf, seabios-bin, seavgabios-bin, qemu-img, swtpm]
     suggests: [fence-agents-all, libguestfs]

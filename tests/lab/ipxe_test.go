@@ -37,7 +37,7 @@ tunctl -t tap0 && ifconfig tap0 10.9.0.1 netmask 255.255.255.0 up
 httpd -p 10.9.0.1:80 -h /www </dev/null >/dev/null 2>&1
 for firmware in uefi bios; do
 	pollux vm run --firmware $firmware --disk /$firmware,raw,bus=sata --disk /empty --net tap=tap0,model=e1000 --memory 128M --no-reboot </dev/null 2>&1 |
-		tr -d '\033' | tee /said.$firmware
+		sed "s/$(printf '\033')\[[0-9;?]*[A-Za-z]//g" | tee /said.$firmware
 	grep -aq "$(md5sum </ipxe.lkrn | cut -c 1-32)" /said.$firmware
 done
 grep -aq "the download runs" /said.bios

@@ -134,14 +134,26 @@ func Convert(ctx context.Context, disks []Disk, uefi bool) (*System, error) {
 	description = append(description, "</devices></domain>"...)
 	path, _ := box.Show(sandbox.NewDraft(bytes.NewReader(description), int64(len(description)), sandbox.Limits{}))
 	if _, err := box.RunGuestfs(ctx, convertTime, converter, "--quiet", "--root", "first", "-i", "libvirtxml", path); err != nil {
-		if uefi && strings.Contains(err.Error(), "no bootloader detected") {
-			err = errors.New("virt-v2v needs a grub.cfg under /boot/efi/EFI: install the signed GRUB in the source VM (Debian: grub-efi-amd64-signed), and import again")
-		}
-		return nil, err
+		return nil, explain(err, uefi)
 	}
 	s, err := Inspect(ctx, disks)
 	if err == nil && uefi && s.linux16 {
 		return nil, errors.New("virt-v2v has written a GRUB configuration for a BIOS: use UUIDs in the source VM's /etc/fstab, and import again")
 	}
 	return s, err
+}
+
+// explain reduces a failure of virt-v2v to its own message, which follows the warnings of its libraries.
+func explain(err error, uefi bool) error {
+	var f *sandbox.Failure
+	if !errors.As(err, &f) {
+		return err
+	}
+	if uefi && strings.Contains(f.Complaint, "no bootloader detected") {
+		return errors.New("virt-v2v needs a grub.cfg under /boot/efi/EFI: install the signed GRUB in the source VM (Debian: grub-efi-amd64-signed), and import again")
+	}
+	if _, message, ok := strings.Cut(f.Complaint, converter+": error: "); ok {
+		f.Complaint, _, _ = strings.Cut(message, "If reporting bugs")
+	}
+	return f
 }

@@ -49,7 +49,7 @@ func OpenForGuestfs(ctx context.Context) (*Box, error) {
 
 // GuestfsEnv is the environment of a libguestfs program in such a sandbox.
 func GuestfsEnv() []string {
-	return []string{"LIBGUESTFS_BACKEND=direct", "LIBGUESTFS_PATH=" + applianceDir, "LIBGUESTFS_MEMSIZE=768", "TMPDIR=/tmp"}
+	return []string{"LIBGUESTFS_BACKEND=direct", "LIBGUESTFS_PATH=" + applianceDir, "LIBGUESTFS_MEMSIZE=768", "TMPDIR=/tmp", "HOME=/tmp"}
 }
 
 // RunGuestfs runs a libguestfs program to its end, and returns the start of its output.
