@@ -19,13 +19,16 @@ type (
 // none afterwards, and its snapshots stay until they expire.
 type ScheduleSnapshotsRequest struct {
 	SnapshotPlan
-	Operator string `json:"operator,omitempty"`
-	DryRun   bool   `json:"dry_run,omitempty"`
+	// AllowDeletion confirms a shorter lock for future snapshots.
+	AllowDeletion bool   `json:"allow_deletion,omitempty"`
+	Operator      string `json:"operator,omitempty"`
+	DryRun        bool   `json:"dry_run,omitempty"`
 }
 
 // SnapshotsScheduled is the answer to a ScheduleSnapshotsRequest.
 type SnapshotsScheduled struct {
 	Schedule *SnapshotSchedule `json:"schedule,omitempty"` // missing: the guest has none
+	Warnings []string          `json:"warnings,omitempty"`
 }
 
 // ScheduleSnapshots sets or ends a guest's schedule for snapshots.

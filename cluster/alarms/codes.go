@@ -23,6 +23,8 @@ const (
 
 	RestorePointDamaged = "restore-point-damaged" // a backup, snapshot or site copy has failed verification
 	RestorePointMissing = "restore-point-missing" // backups or site copies have disappeared
+	RetentionHold       = "retention-hold"        // no restore point is deleted, so storage fills up
+	RetentionReduced    = "retention-reduced"     // somebody has shortened a retention or released a hold
 
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
@@ -132,6 +134,8 @@ var kinds = map[string]kind{
 
 	RestorePointDamaged: {Careful, "a-restore-point-is-damaged"},
 	RestorePointMissing: {Careful, "a-restore-point-is-missing"},
+	RetentionHold:       {Careful, "retention-is-on-hold-or-was-reduced"},
+	RetentionReduced:    {Careful, "retention-is-on-hold-or-was-reduced"},
 
 	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},

@@ -88,6 +88,8 @@ type Config struct {
 	Program []string `toml:"-"`
 	// SysDir is where the kernel tells of its hardware. Not in the file: tests set it.
 	SysDir string `toml:"-"`
+	// Clock replaces the system clock that dates and expires restore points, for tests.
+	Clock func() time.Time `toml:"-" json:"-"`
 }
 
 // Firmware names the two files of UEFI firmware, of OVMF's build with 4 MiB of flash memory.
@@ -420,4 +422,12 @@ func Load(path string) (*Config, error) {
 		return nil, fmt.Errorf("%s: %w", strings.TrimSpace(path), err)
 	}
 	return c, nil
+}
+
+// Now returns the time of Clock, in UTC.
+func (c *Config) Now() time.Time {
+	if c.Clock != nil {
+		return c.Clock().UTC()
+	}
+	return time.Now().UTC()
 }

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -54,4 +55,12 @@ func (n *Node) Documents(kind string) []board.Document {
 		all[i].Seen = n.fsm.applied
 	}
 	return all
+}
+
+// Unchanged returns for how long this process has seen no change to the documents of a kind, by its monotonic clock.
+// It is meaningful only if there is such a document.
+func (n *Node) Unchanged(kind string) time.Duration {
+	n.fsm.mu.RLock()
+	defer n.fsm.mu.RUnlock()
+	return time.Since(cmp.Or(n.fsm.postedAt[kind], n.fsm.restoredAt))
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -91,6 +92,9 @@ type fsm struct {
 	roster roster
 	access access.Table
 	board  board.Table
+	// postedAt is when this process last changed each kind of document, and restoredAt all. They are not replicated.
+	postedAt   map[string]time.Time
+	restoredAt time.Time
 	// applied is the index of the last entry that is in the state: what the library calls applied may still be on its
 	// way here. sure is false after a snapshot that did not say it, until the next entry.
 	applied uint64
@@ -164,6 +168,12 @@ func (f *fsm) apply(l *raft.Log) pact.Verdict {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		refused := f.board.Apply(*e.Post, l.Index)
+		if refused == "" {
+			if f.postedAt == nil {
+				f.postedAt = map[string]time.Time{}
+			}
+			f.postedAt[e.Post.Kind] = time.Now()
+		}
 		if e.Post.Kind == logins.Kind || e.Post.Kind == sessionKind {
 			f.tellFewer()
 		}
@@ -327,6 +337,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	old := f.pact
 	f.pact, f.roster, f.access, f.board = p, i.Roster, i.Access, i.Board
+	f.postedAt, f.restoredAt = nil, time.Now()
 	f.list = newCatalog(p.Guests())
 	f.applied, f.sure, f.stuck = i.Index, i.Index > 0, nil
 	f.tellFewer()

@@ -341,6 +341,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.beginBlackBox()
 	d.tasks.Begin(d.endFencings)
 	planned := []scheduler.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
+	planned = append(planned, scheduler.Job{Name: "retention clock", Every: 5 * time.Second, StartDue: d.guests.Catalog.AdvanceClock})
 	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
 	d.monitor.Begin()
 	if d.isHost() {
@@ -352,6 +353,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		planned = append(planned,
 			scheduler.Job{Name: "backups", Every: time.Second / 2, StartDue: d.guests.Backups.StartDue},
 			scheduler.Job{Name: "snapshots", Every: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
+			scheduler.Job{Name: "restore points in use", Every: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
 			scheduler.Job{Name: "drills", Every: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
 		d.tasks.Begin(func() { d.keyring.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })

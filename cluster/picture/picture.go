@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/placement"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/judge/review"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
@@ -54,6 +55,9 @@ type Picture struct {
 
 	DamagedPoints map[string][]restorepoint.Point // by guest, oldest first
 	LostPoints    map[string][]restorepoint.Point // likewise
+
+	Holds            []retention.Hold
+	RetentionNotices []retention.Notice
 }
 
 // Member is a machine of the cluster.

@@ -25,11 +25,13 @@ func (p *program) backupCommand() *cobra.Command {
 		p.backupOrderCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: backup plan removed; its backups remain in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
 		}))
-	return commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
+	cmd := commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
 		plan, p.backupPolicyCommand(), p.backupListCommand(),
 		p.backupOrderCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: %s is stopping the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
 		}))
+	cmd.AddCommand(p.holdCommands()...)
+	return cmd
 }
 
 func (p *program) backupPlanSetCommand() *cobra.Command {
@@ -82,13 +84,17 @@ func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) fun
 	f.BoolVar(&r.Check, "check", false, "verify each backup and the backups it depends on")
 	f.DurationVar(&overdue, "overdue-after", backupplan.DefaultOverdueAfter, "raise an alarm if a backup is not complete this long after its scheduled time")
 	calendarFlags(f, &r.Calendar)
-	f.BoolVar(allowDeletion, "allow-deletion", false, "confirm that the new retention deletes existing backups; --dry-run lists them")
+	lockFlag(f, &r.LockSeconds)
+	f.BoolVar(allowDeletion, "allow-deletion", false, "confirm a shorter retention or lock; --dry-run lists the backups that expire")
 	return func() error {
 		if r.Directory == "" || r.When == "" {
 			return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
 		}
 		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
 			return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
+		}
+		if !f.Changed("keep") {
+			r.Keep = 0 // so that the default does not silently replace a longer retention
 		}
 		var err error
 		if r.Zone, err = zoneOr(r.Zone); err != nil {
@@ -109,7 +115,7 @@ func calendarFlags(f *pflag.FlagSet, c *backupplan.Calendar) {
 }
 
 func planText(p *console.BackupPlan) string {
-	return fmt.Sprintf("%s (%s), keeping %d%s", p.When, p.Zone, p.Keep, p.CalendarText())
+	return fmt.Sprintf("%s (%s), keeping %d%s", p.When, p.Zone, cmp.Or(p.Keep, backupplan.DefaultKeep), p.CalendarText()+p.LockText())
 }
 
 // minuteText is a moment by this machine's clock.

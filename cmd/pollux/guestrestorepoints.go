@@ -75,6 +75,12 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 			rows[i+1] = append(rows[i+1], strings.Join(p.Retention, ","))
 		}
 	}
+	if slices.ContainsFunc(points, func(p console.RestorePoint) bool { return !p.LockedUntil.IsZero() }) {
+		rows[0] = append(rows[0], "LOCKED UNTIL")
+		for i, p := range points {
+			rows[i+1] = append(rows[i+1], when(p.LockedUntil))
+		}
+	}
 	table(w, rows)
 	for _, p := range points {
 		switch p.Status {

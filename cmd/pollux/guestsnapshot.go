@@ -125,6 +125,7 @@ the newest. A missed snapshot raises an alarm. This replaces the guest's existin
 			r.Operator = operator()
 			now, err := p.client().ScheduleSnapshots(cmd.Context(), args[0], r)
 			return p.respond(cmd, now, err, func(w io.Writer) {
+				warn(cmd, now.Warnings)
 				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), plain.Text(args[0]), scheduleText(now.Schedule))
 			})
 		},
@@ -135,6 +136,8 @@ the newest. A missed snapshot raises an alarm. This replaces the guest's existin
 	f.StringVar(&keep, "keep", "", "retention: delete each snapshot after this time, e.g. 7d or 12h")
 	f.BoolVar(&r.Memory, "memory", false, "include the guest's memory (RAM and VM state)")
 	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
+	lockFlag(f, &r.LockSeconds)
+	f.BoolVar(&r.AllowDeletion, "allow-deletion", false, "confirm a shorter lock for future snapshots")
 	f.BoolVar(&off, "off", false, "remove the schedule; existing snapshots are kept until they expire")
 	dryRunFlag(f, &r.DryRun)
 	return cmd

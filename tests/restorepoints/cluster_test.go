@@ -50,6 +50,8 @@ type run struct {
 	before *console.Guest // when the step began
 	points []*point       // the good ones then, oldest first
 	known  map[string]*point
+	held   bool
+	site   secondSite
 }
 
 func newRun(t *testing.T, seed uint64, s storage) *run {
@@ -72,6 +74,7 @@ func newRun(t *testing.T, seed uint64, s storage) *run {
 	}
 	r.must(r.AddHost(t.Context(), "c"))
 	r.prepareStorage()
+	r.addSite()
 
 	dir := r.Node("a").Config.GuestDir(guest)
 	r.must(os.MkdirAll(dir, 0o700))

@@ -14,6 +14,7 @@ const (
 	none group = iota
 	hardware
 	restores
+	protection
 )
 
 // operation is something that an operator does. It may be refused or fail.

@@ -16,6 +16,7 @@ type point struct {
 	console.RestorePoint
 	content
 	deleted bool // its deletion was requested
+	locked  bool // for lockSeconds
 }
 
 func planned(p console.RestorePoint) bool { return filepath.Base(filepath.Dir(p.Directory)) == "plan" }
@@ -29,7 +30,7 @@ func (r *run) listGood(ctx context.Context) ([]console.RestorePoint, error) {
 		if p.Status == restorepoint.Damaged {
 			r.t.Fatalf("%s is listed as damaged: %s", p.Label(), p.Damage)
 		}
-		return p.Status != restorepoint.Good
+		return p.Status != restorepoint.Good || p.Deleting()
 	}), nil
 }
 

@@ -5,8 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-
-	"github.com/pollux-ha/pollux/console"
+	"time"
 )
 
 // operations repeats an entry to make it more likely.
@@ -15,7 +14,7 @@ var operations = slices.Concat(
 	[]*operation{
 		clone, restoreByID, restoreByTime, revert, revertMemory, undo, deleteSnapshot, deleteSnapshot, deleteSnapshot,
 		stop, start, suspend, moveReplica, moveReplica, moveReplica, switchover, switchover, addDisk, removeDisk, removeDisk,
-		checkpoints, lockstep, alwaysLockstep, mirror, solo,
+		checkpoints, lockstep, alwaysLockstep, mirror, solo, lockPlan, unlockPlan, hold, release, release, release, release,
 	})
 
 func (r *run) play(steps int) {
@@ -57,7 +56,7 @@ func (r *run) draw() (s step) {
 // enabledBy names the operation that makes another one possible.
 var enabledBy = map[*operation]*operation{
 	restoreByID: snapshot, restoreByTime: snapshot, revert: snapshot, deleteSnapshot: snapshot, revertMemory: memorySnapshot,
-	undo: restoreByID, switchover: moveReplica, addDisk: removeDisk, removeDisk: addDisk, memorySnapshot: checkpoints,
+	undo: restoreByID, switchover: moveReplica, addDisk: removeDisk, removeDisk: addDisk, memorySnapshot: checkpoints, release: hold,
 }
 
 // insist repeats an operation until it succeeds. On a busy machine a spurious failover can get in the way.
@@ -83,13 +82,13 @@ func (r *run) opening() {
 	replica := r.before.Replica
 	r.take(step{operations: []*operation{backupReplica, snapshot}, member: replica, fault: isolate, victim: replica, early: true, outage: 5 * silence})
 
-	r.eventually(func(ctx context.Context) error {
-		plan := console.BackupPlan{Directory: r.directory("plan"), When: "every 366d", Keep: planKeep, FullEvery: 2}
-		return errorOf(r.api(witness).SetBackupPlan(ctx, guest, console.SetBackupPlanRequest{BackupPlan: plan}))
-	})
+	r.eventually(func(ctx context.Context) error { return r.setPlan(ctx, r.api(witness), lockSeconds) })
 	r.insist(solo, plannedBackup)
 	r.insist(memorySnapshot, backupPrimary)
-	r.insist(moveReplica, start)
+	r.checkSite(time.Time{})
+	r.insist(hold, unlockPlan)
+	r.insist(moveReplica, start, deleteSnapshot)
+	r.insist(release)
 	r.insist(alwaysLockstep, clone)
 	r.eventually(func(context.Context) error {
 		if r.settle(); replication(r.before) != "lockstep" {
@@ -107,6 +106,10 @@ func (r *run) opening() {
 
 // closing runs the operations that have not succeeded yet, as is usual in a short run.
 func (r *run) closing() {
+	if r.held {
+		r.insist(release)
+	}
+	r.awaitSiteCopy()
 	for _, o := range operations {
 		if r.counts[o.name].succeeded == 0 {
 			r.insist(o)

@@ -130,5 +130,10 @@ func (r *run) take(s step) {
 	}
 	r.logf("  settled")
 	r.checkGuest()
+	r.checkProtected()
 	r.checkList(captures)
+	r.noteProtection()
+	if len(r.site.copies) > 0 {
+		r.checkSite(time.Time{})
+	}
 }

@@ -76,7 +76,7 @@ func (r *run) readPoint(p console.RestorePoint) (content, error) {
 	dir, format, suffix := p.Directory, "qcow2", fmt.Sprintf(".%d.qcow2", p.Number)
 	if p.Reflink {
 		format, suffix = "raw", ".raw"
-	} else if p.Name == "" && r.key != nil && p.Time.After(r.encryptedSince) {
+	} else if p.Site != "" || p.Name == "" && r.key != nil && p.Time.After(r.encryptedSince) {
 		dir = filepath.Join(r.Lab.Dir, "decrypted")
 		r.must(os.Mkdir(dir, 0o700))
 		defer os.RemoveAll(dir)
@@ -98,7 +98,11 @@ func (r *run) decrypt(image, dir string) error {
 		return err
 	}
 	defer in.Close()
-	plain, err := age.Decrypt(in, r.key)
+	key := r.key
+	if strings.HasPrefix(image, r.directory("site")) {
+		key = r.site.key
+	}
+	plain, err := age.Decrypt(in, key)
 	r.must(err)
 	data, err := io.ReadAll(plain)
 	r.must(err)

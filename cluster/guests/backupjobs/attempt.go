@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
@@ -198,22 +198,19 @@ func (t *attempt) prune(ctx context.Context) error {
 		return nil
 	}
 	_, err := inFolders(ctx, t, func(f backups.Folders) (any, error) {
-		doomed, err := expired(ctx, f, plan)
+		gate := t.p.Catalog.Gate(t.guest.Guest)
+		doomed, err := expired(ctx, f, plan, func(c cut) bool { return gate.Blocks(t.deletion(c)) })
 		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // reading back takes hours, too
 			return nil, err
 		}
+		if len(doomed) > 0 {
+			t.p.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // what was just verified
+		}
 		var errs error
 		for _, old := range doomed {
-			// Where the event log can't be written, nobody could tell later why backups are gone.
-			detail := map[string]any{"outcome": "deleting", "path": filepath.Join(plan.Directory, old.Name), "backups": max(0, old.Backups-old.after)}
-			if old.after > 0 {
-				detail["after"] = old.after
+			if err := t.p.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) }); !retention.Vetoed(err) {
+				errs = errors.Join(errs, err)
 			}
-			if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
-				return nil, err
-			}
-			remove := func() error { return f.RemoveAfter(old.Name, old.after) }
-			errs = errors.Join(errs, t.p.Catalog.Delete(ctx, t.guest.Guest, filepath.Join(plan.Directory, old.Name), old.after, remove))
 		}
 		return nil, errs
 	})

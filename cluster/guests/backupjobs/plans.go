@@ -120,7 +120,7 @@ func (j *Jobs) SetPlan(ctx context.Context, a *pact.Assignment, p backupplan.Pla
 	if err := j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operators.Name(operator)); err != nil {
 		return err
 	}
-	return j.recordMounts(ctx, a, p.Directory)
+	return errors.Join(j.p.Catalog.ApplyLocks(ctx, a.Guest), j.recordMounts(ctx, a, p.Directory))
 }
 
 var errNoPlan = fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", refusal.ErrRefused)

@@ -136,7 +136,7 @@ func (j *Jobs) AwaitPolicies(ctx context.Context, guests ...pact.Assignment) {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
 	for len(guests) > 0 {
-		if c := j.PreviewTags(&guests[0], j.tags(&guests[0])); c.Next == c.Old {
+		if c := j.PreviewTags(&guests[0], j.tags(&guests[0])); c.Next == c.Old && j.applyLock(ctx, c) == nil {
 			guests = guests[1:]
 		} else if !throttle.Sleep(ctx, lookEvery/10) {
 			return
@@ -178,7 +178,15 @@ func (j *Jobs) applyPolicy(ctx context.Context, c Change, policies []backupplan.
 	if err == nil && (c.Old == nil || c.Next == nil || c.Old.Policy != c.Next.Policy) {
 		j.note(c.Guest.Guest, outcome, map[string]any{"policy": named.Policy})
 	}
-	return err
+	return errors.Join(err, j.applyLock(ctx, c))
+}
+
+// applyLock extends the lock of a changed plan, if it has one, to the existing backups.
+func (j *Jobs) applyLock(ctx context.Context, c Change) error {
+	if c.Next == nil || c.Next.LockSeconds == 0 {
+		return nil
+	}
+	return j.p.Catalog.ApplyLocks(ctx, c.Guest.Guest)
 }
 
 // PreviewAdoption returns a guest's plan with its retention extended to the backups of earlier plans and policies.
@@ -194,5 +202,5 @@ func (j *Jobs) PreviewAdoption(a *pact.Assignment) (Change, error) {
 
 // Adopt commits the result of PreviewAdoption, unless the plan has changed since. The caller has logged that.
 func (j *Jobs) Adopt(ctx context.Context, c Change, operator string) error {
-	return j.p.Node.Post(ctx, c.document, c.Next, operators.Name(operator))
+	return errors.Join(j.p.Node.Post(ctx, c.document, c.Next, operators.Name(operator)), j.applyLock(ctx, c))
 }

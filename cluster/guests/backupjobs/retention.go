@@ -2,11 +2,14 @@ package backupjobs
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 
+	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 )
 
 // freshChains is how many of the newest chains are read again before a chain is deleted, which happens once per full
@@ -20,9 +23,25 @@ type cut struct {
 	after int
 }
 
+func (t *attempt) deletion(c cut) retention.Deletion {
+	return retention.Deletion{Guest: t.guest.Guest, Directory: filepath.Join(t.plan.Directory, c.Name), After: c.after, Points: c.Backups}
+}
+
+// remove logs a cut first: otherwise nobody could tell later why backups are gone.
+func (t *attempt) remove(ctx context.Context, f backups.Folders, c cut) error {
+	detail := map[string]any{"outcome": "deleting", "path": filepath.Join(t.plan.Directory, c.Name), "backups": max(0, c.Backups-c.after)}
+	if c.after > 0 {
+		detail["after"] = c.after
+	}
+	if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
+		return err
+	}
+	return f.RemoveAfter(c.Name, c.after)
+}
+
 // expired returns what a plan does not keep, after verifying what it does. A chain that turns out to be damaged doesn't
-// count, so others stay in its place.
-func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted) ([]cut, error) {
+// count, so others stay in its place. Nothing is read for the sake of a cut that is blocked.
+func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted, blocked func(cut) bool) ([]cut, error) {
 	folders, err := f.List(ctx)
 	if err != nil {
 		return nil, err
@@ -45,8 +64,8 @@ decide:
 		var cuts []cut
 		verdicts := plan.Retain(chains)
 		for i, v := range verdicts {
-			if !v.All {
-				cuts = append(cuts, cut{folders[i], v.Through})
+			if c := (cut{folders[i], v.Through}); !v.All && !blocked(c) {
+				cuts = append(cuts, c)
 			}
 		}
 		deletesChain := slices.ContainsFunc(cuts, func(c cut) bool { return c.after == 0 })

@@ -40,7 +40,7 @@ func TestSuspectBackupsReplaceNoGoodOnes(t *testing.T) {
 			must(disk.MarkSuspect("a block"))
 		}
 		must(errors.Join(disk.Sync(), disk.Conn.Close(), <-done))
-		if cuts, err := expired(t.Context(), folders, plan); err != nil || len(cuts) > 0 != step.deletes {
+		if cuts, err := expired(t.Context(), folders, plan, func(cut) bool { return false }); err != nil || len(cuts) > 0 != step.deletes {
 			t.Errorf("backup %d would delete %v: %v", i, cuts, err)
 		}
 	}

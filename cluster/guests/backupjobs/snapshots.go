@@ -92,5 +92,5 @@ func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, 
 	if err = j.p.Node.Post(ctx, old, posted, operators.Name(operator)); err == nil && was.Plan == nil {
 		err = j.orderRound(ctx, &a)
 	}
-	return next.Status(&a, now), err
+	return next.Status(&a, now), errors.Join(err, j.p.Catalog.ApplyLocks(ctx, guest))
 }

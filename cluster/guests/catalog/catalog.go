@@ -1,16 +1,15 @@
 // Package catalog keeps the list of restore points in Raft, so that every member knows them, also while their host is down.
 // The files remain the source of truth: each host scans its directories (scan.go) and reads the data back (verify.go).
+// Every deletion passes through delete.go.
 //
 // A file system that hangs delays other directories by one timeout, and does not delay the daemon's shutdown.
 package catalog
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -59,6 +58,7 @@ type Catalog struct {
 	byGuest map[string][]page // as of the log index applied
 	applied uint64
 	backups map[string]ownBackups
+	readers []string            // the directory of each Use
 	stale   map[string][]string // guests to scan again, with directories that may not be listed yet
 }
 
@@ -169,43 +169,4 @@ func (c *Catalog) reachable(host string) bool {
 func (c *Catalog) isMember(host string) bool {
 	_, is := c.p.Node.Member(host)
 	return is
-}
-
-// Deleted removes the points of a directory that this host has deleted.
-func (c *Catalog) Deleted(ctx context.Context, guest, dir string) error {
-	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
-			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
-		})
-	})
-}
-
-// Delete calls remove, which deletes the points of a directory after a number; 0: all. They are marked first, so that
-// no scan reports them as lost, even after a crash. Points that the storage refuses to delete stay listed.
-func (c *Catalog) Delete(ctx context.Context, guest, dir string, after int, remove func() error) error {
-	c.Publish(ctx, guest, dir) // another host may have listed them
-	marked := map[string]bool{}
-	err := c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		for i, p := range points {
-			if p.Directory == dir && p.Number > after && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) {
-				points[i].Expires, marked[p.ID] = time.Now().UTC(), true
-			}
-		}
-		return points
-	})
-	if err != nil && !errors.Is(err, ErrFull) {
-		return err
-	}
-	failure := remove()
-	if failure != nil {
-		c.Publish(ctx, guest, dir) // some may be gone
-	}
-	return errors.Join(failure, c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		for i, p := range points {
-			if marked[p.ID] {
-				points[i].Expires = time.Time{}
-			}
-		}
-		return slices.DeleteFunc(points, func(p restorepoint.Point) bool { return marked[p.ID] && failure == nil })
-	}))
 }

@@ -46,7 +46,7 @@ func TestPages(t *testing.T) {
 		return points
 	}))
 	before := c.p.Node.Applied()
-	must(t, c.Deleted(ctx, "g", "/b/g.0"))
+	must(t, c.unlist(ctx, "g", "/b/g.0"))
 	if written := slices.DeleteFunc(c.pages()["g"], func(p page) bool { return p.Version <= before }); len(written) != 1 {
 		t.Errorf("deleting a series has rewritten %d pages", len(written))
 	}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
@@ -28,11 +30,11 @@ func TestDeletionIsNoLoss(t *testing.T) {
 	_, err = set.Finish(0)
 	must(t, err, set.Close())
 
-	err = c.Delete(ctx, "g", dir, 0, func() error { return os.ErrPermission })
+	err = c.Delete(ctx, retention.Deletion{Guest: "g", Directory: dir, Explicit: true}, func() error { return os.ErrPermission })
 	if left := c.List("g"); !errors.Is(err, os.ErrPermission) || len(left) != 1 || left[0].Deleting() {
 		t.Fatalf("after a refused deletion: %+v, %v", left, err)
 	}
-	must(t, c.Delete(ctx, "g", dir, 0, func() error {
+	must(t, c.Delete(ctx, retention.Deletion{Guest: "g", Directory: dir, Explicit: true}, func() error {
 		c.Publish(ctx, "g", dir)
 		must(t, os.RemoveAll(dir))
 		if c.Publish(ctx, "g", dir); len(c.List("g")) > 0 {
@@ -40,4 +42,35 @@ func TestDeletionIsNoLoss(t *testing.T) {
 		}
 		return nil
 	}))
+}
+
+func TestDeleteAsksTheGate(t *testing.T) {
+	c, ctx := newCatalog(t), t.Context()
+	must(t, c.Update(ctx, "g", func([]restorepoint.Point) []restorepoint.Point {
+		return []restorepoint.Point{{ID: "x", Kind: restorepoint.Undo, Name: "s", Directory: "/s", Hosts: []string{"a"}}}
+	}))
+	d := retention.Deletion{Guest: "g", Directory: "/s", Snapshot: "s", MinAge: time.Hour}
+	expect := func(reason string) {
+		t.Helper()
+		removed, veto := false, &retention.Veto{}
+		err := c.Delete(ctx, d, func() error { removed = true; return nil })
+		if errors.As(err, &veto); veto.Reason != reason || removed != (reason == "") {
+			t.Fatalf("removed: %t, %v; want %q", removed, err, reason)
+		}
+	}
+	c.p.Config.Clock = func() time.Time { return time.Now().AddDate(10, 0, 0) }
+	expect(retention.TooYoung)
+	d.MinAge = time.Nanosecond
+	for _, scope := range []string{"g", ""} {
+		must(t, c.PlaceHold(ctx, retention.Hold{Guest: scope}))
+		expect(retention.Held)
+		must(t, c.ReleaseHold(ctx, scope))
+	}
+	first, second := c.Use("/s"), c.Use("/s")
+	first()
+	must(t, c.PublishUse(ctx))
+	expect(retention.InUse)
+	second()
+	must(t, c.PlaceHold(ctx, retention.Hold{Guest: "other"}))
+	expect("")
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -127,10 +128,19 @@ func pointsOf(pages []page) (points []restorepoint.Point) {
 
 // Update changes a guest's points. change is called again if another host changes them meanwhile.
 func (c *Catalog) Update(ctx context.Context, guest string, change func([]restorepoint.Point) []restorepoint.Point) (err error) {
-	for attempt := range updateAttempts {
+	return retryConflicts(ctx, func() error {
 		old := c.pages()[guest]
-		err = c.store(ctx, guest, old, change(pointsOf(old)))
-		if !errors.Is(err, refusal.ErrRefused) || !throttle.Sleep(ctx, time.Duration(attempt)*20*time.Millisecond) {
+		points := change(pointsOf(old))
+		if err := c.stamp(ctx, guest, old, points); err != nil {
+			return err
+		}
+		return c.store(ctx, guest, old, points)
+	})
+}
+
+func retryConflicts(ctx context.Context, try func() error) (err error) {
+	for attempt := range updateAttempts {
+		if err = try(); !errors.Is(err, refusal.ErrRefused) || !throttle.Sleep(ctx, rand.N(time.Duration(attempt+1)*40*time.Millisecond)) {
 			break
 		}
 	}

@@ -233,7 +233,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	}
 	defer signal(c.wakeVerify)
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		now := time.Now().UTC()
+		now := c.p.Config.Now()
 		for _, l := range locations() {
 			if found, err := c.scan(ctx, l); ctx.Err() == nil && !errors.Is(err, fsproxy.ErrUnavailable) {
 				points = restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Adopt: adopt}.Apply(points, now)

@@ -98,6 +98,7 @@ func (p *Points) idleSession(source Source) (*session, error) {
 
 // supervise does not wait for the process to exit, which a hung file server can prevent.
 func (p *Points) supervise(s *session) {
+	defer p.Catalog.Use(s.source.Point.Directory)()
 	defer s.timer.Stop()
 	go s.run(p.Config.Program)
 	for throttle.Sleep(s.ctx, memoryEvery) {

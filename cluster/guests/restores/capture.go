@@ -117,7 +117,7 @@ func (c *capture) date() {
 
 // now identifies the present state of a guest.
 func (d *Desk) now(a pact.Assignment, state string) restorepoint.Capture {
-	return restorepoint.Capture{Time: time.Now().UTC(), Cluster: d.p.Cluster, Index: d.p.Node.Applied(), Term: uint64(a.Term), GuestState: state}
+	return restorepoint.Capture{Time: d.p.Config.Now(), Cluster: d.p.Cluster, Index: d.p.Node.Applied(), Term: uint64(a.Term), GuestState: state}
 }
 
 // confirm decides whether the copy is kept, and describes it.

@@ -216,7 +216,7 @@ func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
 	case Cancel:
 		return Found{}, d.cancel(ctx, o.Guest, o.Operator)
 	case Forget:
-		return Found{}, d.forget(o)
+		return Found{}, d.forget(ctx, o)
 	case hostinfo.JobSnapshot:
 		return Found{}, d.begin(ctx, o, d.snapshot)
 	case hostinfo.JobRestore, hostinfo.JobRevert, hostinfo.JobClone:

@@ -100,6 +100,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		return err
 	}
 	defer from.close()
+	defer d.p.Catalog.Use(from.path)()
 	if _, err := from.Fits(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
 		return errDisksChanged // since the clone was planned
 	} else if err != nil {

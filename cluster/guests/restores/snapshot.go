@@ -2,13 +2,11 @@ package restores
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
@@ -18,15 +16,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
-const (
-	// tendEvery is how often a host looks for snapshots whose time is over.
-	tendEvery = time.Second
-	// whyTime is how long a process has to say how a copy has ended.
-	whyTime = 10 * time.Second
-)
+// whyTime is how long a process has to say how a copy has ended.
+const whyTime = 10 * time.Second
 
 // Snapshots are those in this host's status.
 func (d *Desk) Snapshots() []hostinfo.Snapshot { return d.shelf.Report() }
@@ -179,67 +172,4 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 		err = snapshots.WriteManifest(dir, guest, about)
 	}
 	return c.Capture, err
-}
-
-// forget deletes a snapshot.
-func (d *Desk) forget(o Order) error {
-	n, err := d.find(o.Guest, o.From.Snapshot)
-	if err != nil {
-		return err
-	}
-	return d.remove(n, "deleted", d.shelf.Delete)
-}
-
-func (d *Desk) remove(n hostinfo.Snapshot, what string, how func(hostinfo.Snapshot) error) error {
-	if err := how(n); err != nil {
-		return err
-	}
-	d.p.Records.Note(audit.GuestSnapshot, n.Guest, 0, map[string]any{"what": what, "snapshot": n.Name, "bytes": n.Bytes})
-	if err := d.p.Catalog.Deleted(d.p.Tasks.Context(), n.Guest, d.shelf.Path(n)); err != nil {
-		d.p.Catalog.Refresh(n.Guest)
-	}
-	return nil
-}
-
-// expired reports whether a snapshot's time is over. A scheduled one stays until a newer one has been read back.
-func (d *Desk) expired(a *pact.Assignment, n hostinfo.Snapshot) bool {
-	if n.Expires.IsZero() || !time.Now().After(n.Expires) {
-		return false
-	}
-	schedule := Schedule(d.p.Node, a)
-	if !n.Planned || schedule.Plan == nil {
-		return true
-	}
-	return !schedule.Spares(n) && restorepoint.Superseded(d.p.Catalog.List(n.Guest), n.Host, n.Name)
-}
-
-// tend deletes snapshots whose time is over, and puts those of deleted guests aside.
-func (d *Desk) tend() {
-	for said, pause := "", tendEvery; throttle.Sleep(d.p.Tasks.Context(), pause); {
-		var err error
-		var a pact.Assignment
-		var exists, current bool
-		for _, e := range d.shelf.All() {
-			if a.Guest != e.Guest {
-				current = d.p.Node.Current()
-				a, exists = d.p.Node.Guest(e.Guest)
-			}
-			switch n := e.Snapshot; {
-			case !current:
-			case !exists || a.Created != n.Created:
-				err = errors.Join(err, d.remove(n, "put aside with its deleted guest", d.shelf.SetAside))
-			case n.Undo && full(d.shelf.Dir()) != nil:
-				err = errors.Join(err, d.remove(n, "deleted to free disk space", d.shelf.Delete))
-			case d.expired(&a, n):
-				err = errors.Join(err, d.remove(n, "expired", d.shelf.Delete))
-			}
-		}
-		if pause = tendEvery; err == nil {
-			continue
-		}
-		if pause = time.Minute; err.Error() != said {
-			said = err.Error()
-			d.fault("a snapshot can't be removed", err)
-		}
-	}
 }

@@ -82,7 +82,7 @@ func (d *Desk) discardUndo(ctx context.Context, o Order) error {
 	for u.stop(ErrCancelled); !u.now().Done && throttle.Sleep(ctx, watchEvery/10); {
 	}
 	if n, err := d.find(o.Guest, u.Snapshot); err == nil {
-		return d.remove(n, "deleted", d.shelf.Delete)
+		return d.remove(ctx, n, deleted)
 	}
 	return nil
 }

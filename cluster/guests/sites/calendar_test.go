@@ -21,7 +21,7 @@ func TestCalendarRetentionOfSiteCopies(t *testing.T) {
 		arrived("cut", 1, 2019, 12), arrived("cut", 2, 2020, 1), arrived("cut", 3, 2020, 2), arrived("new", 1, 2020, 6),
 	}
 	from := &site.From{KeepSeconds: 1, Calendar: backupplan.Calendar{KeepYearly: 2}}
-	got := expired(&site.Site{Settings: site.Settings{From: from}}, copies)
+	got := expired(&site.Site{Settings: site.Settings{From: from}}, copies, from.Pinned(copies), time.Now())
 	if pinned := from.Pinned(copies); !slices.Equal(got, []string{"backdated", "cut", "old"}) || !maps.Equal(pinned, map[string]int{"kept": 1, "cut": 2}) {
 		t.Errorf("expired %v, pinned %v", got, pinned)
 	}

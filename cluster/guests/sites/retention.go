@@ -8,8 +8,8 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 )
@@ -21,22 +21,21 @@ const (
 	pruneRetry = time.Hour
 )
 
-// Calendar returns the long-term retention of a site's copies, even if the site has been removed.
-func (s *Sites) Calendar(name string) backupplan.Calendar {
+// Retention returns how a site's copies are kept, even if the site has been removed.
+func (s *Sites) Retention(name string) site.From {
 	if t, _ := s.Find(name); t.From != nil {
-		return t.From.Calendar
+		return *t.From
 	}
-	c, _ := board.Read[backupplan.Calendar](s.p.Node.Document(site.RetentionKind, name)) // zero if there is none
-	return c
+	from, _ := board.Read[site.From](s.p.Node.Document(site.RetentionKind, name)) // zero if there is none
+	return from
 }
 
-// saveCalendar is called before a site is removed.
-func (s *Sites) saveCalendar(ctx context.Context, t *site.Site) error {
-	old := s.p.Node.Document(site.RetentionKind, t.Name)
-	if t.From == nil || old.Version == 0 && t.From.Calendar == (backupplan.Calendar{}) {
+// saveRetention is called before a site is removed.
+func (s *Sites) saveRetention(ctx context.Context, t *site.Site) error {
+	if t.From == nil {
 		return nil
 	}
-	return s.p.Node.Post(ctx, old, t.From.Calendar, "")
+	return s.p.Node.Post(ctx, s.p.Node.Document(site.RetentionKind, t.Name), t.From, "")
 }
 
 // pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving meanwhile.
@@ -60,7 +59,7 @@ func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]ti
 // prune deletes a guest's expired series after reading back those that remain.
 func (s *Sites) prune(ctx context.Context, t *site.Site, f backups.Folders) error {
 	copies, err := f.Copies(ctx, nil)
-	doomed := expired(t, copies)
+	doomed := s.deletable(t, f.Owner.Guest, copies)
 	if err != nil || len(doomed) == 0 {
 		return err
 	}
@@ -81,8 +80,9 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backups.Folders) erro
 			return err
 		}
 		// Damage can make an expired series necessary again. That one has to be read, too.
-		still := intersect(doomed, expired(t, copies))
+		still := intersect(doomed, s.deletable(t, f.Owner.Guest, copies))
 		if len(still) == len(doomed) {
+			s.p.Catalog.Publish(ctx, f.Owner.Guest, filepath.Join(directory(t), f.Owner.Guest)) // what was just verified
 			return s.removeSeries(ctx, t, f, doomed)
 		}
 		doomed = still
@@ -102,7 +102,7 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backups.Folder
 		return err
 	}
 	pinned := t.From.Pinned(copies)
-	for _, series := range intersect(doomed, expired(t, copies)) {
+	for _, series := range intersect(doomed, s.deletable(t, f.Owner.Guest, copies)) {
 		if !s.stands(t) {
 			break
 		}
@@ -111,20 +111,58 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backups.Folder
 		if pinned[series] > 0 {
 			detail["after"] = pinned[series]
 		}
-		if err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
-			return err
-		}
-		if err := s.p.Catalog.Delete(ctx, guest, path, pinned[series], func() error { return f.RemoveAfter(series, pinned[series]) }); err != nil {
+		err := s.p.Catalog.Delete(ctx, deletion(t, guest, series, pinned[series], copies), func() error {
+			if err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
+				return err
+			}
+			return f.RemoveAfter(series, pinned[series])
+		})
+		if err != nil && !retention.Vetoed(err) {
 			return err
 		}
 	}
 	return nil
 }
 
+func deletion(t *site.Site, guest, series string, after int, copies []site.Arrival) retention.Deletion {
+	d := retention.Deletion{Guest: guest, Directory: filepath.Join(directory(t), guest, series), After: after}
+	for _, c := range copies {
+		if c.Folder == series && c.Damage == "" {
+			d.Points++
+		}
+	}
+	return d
+}
+
+// deletable returns the expired series that the gate does not block. A copy is no older than the gate says.
+func (s *Sites) deletable(t *site.Site, guest string, copies []site.Arrival) []string {
+	gate, now, pinned := s.p.Catalog.Gate(guest), s.p.Config.Now(), t.From.Pinned(copies)
+	type slot struct {
+		directory string
+		number    int
+	}
+	arrived := map[slot]time.Time{}
+	for _, p := range gate.Points {
+		if age, known := gate.Age(p); known {
+			arrived[slot{p.Directory, p.Number}] = now.Add(-age)
+		}
+	}
+	aged := slices.Clone(copies)
+	for i, c := range aged {
+		at, listed := arrived[slot{filepath.Join(directory(t), guest, c.Folder), c.Number}]
+		if !listed && len(arrived) > 0 && c.Damage == "" { // it has only just arrived
+			at = now
+		}
+		if at.After(c.At) {
+			aged[i].At = at
+		}
+	}
+	return slices.DeleteFunc(expired(t, aged, pinned, now), func(series string) bool { return gate.Blocks(deletion(t, guest, series, pinned[series], copies)) })
+}
+
 // expired returns the series to delete, or to shorten to what the calendar keeps.
-func expired(t *site.Site, copies []site.Arrival) []string {
-	pinned := t.From.Pinned(copies)
-	return slices.DeleteFunc(site.Expired(copies, time.Duration(t.From.KeepSeconds)*time.Second, time.Now()), func(series string) bool {
+func expired(t *site.Site, copies []site.Arrival, pinned map[string]int, now time.Time) []string {
+	return slices.DeleteFunc(site.Expired(copies, time.Duration(t.From.KeepSeconds)*time.Second, now), func(series string) bool {
 		return !slices.ContainsFunc(copies, func(c site.Arrival) bool { return c.Folder == series && c.Number > pinned[series] })
 	})
 }

@@ -311,7 +311,10 @@ func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token
 	}
 	token = credential{s.p.Identity.CAFingerprint(), t.From.Host, t.Name, rand.Text()}.text()
 	t.Secret = hash(token)
-	return token, s.change(ctx, t.Name, &t, operator, "accept-site", map[string]any{"settings": t.Settings})
+	if err := s.change(ctx, t.Name, &t, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
+		return "", err
+	}
+	return token, s.p.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
 // CheckSend returns the site for Send. It is asked now, while somebody is there to hear the answer. Without a token it keeps the one that it has.
@@ -372,7 +375,7 @@ func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error 
 
 // Remove forgets a site. No file is deleted.
 func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
-	if err := s.saveCalendar(ctx, &t); err != nil {
+	if err := s.saveRetention(ctx, &t); err != nil {
 		return err
 	}
 	err := s.change(ctx, t.Name, nil, operator, "remove-site", map[string]any{})

@@ -212,6 +212,26 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 	return n, nil
 }
 
+// Extend postpones the expiry of a snapshot.
+func (s *Shelf) Extend(e *Entry, expires time.Time) error {
+	next := *e
+	next.Expires = expires
+	b, err := json.Marshal(next.Snapshot)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(e.Dir, noteFile), b, 0o600)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may just have been deleted
+		return fmt.Errorf("extend the retention of the snapshot %s of %s: %w", e.Name, e.Guest, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.Index(s.all, e); i >= 0 {
+		s.all, s.report = slices.Clone(s.all), nil
+		s.all[i] = &next
+	}
+	return nil
+}
+
 // Delete removes a snapshot. Whoever has opened it can read it to its end.
 func (s *Shelf) Delete(n hostinfo.Snapshot) error {
 	to := filepath.Join(s.dir, partial+rand.Text())

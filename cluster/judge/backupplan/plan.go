@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/names"
@@ -45,6 +46,8 @@ type Plan struct {
 	// Keep is how many of the newest backups can always be restored.
 	Keep int `json:"keep,omitempty"`
 	Calendar
+	// LockSeconds is the minimum age of its backups. Existing ones keep it whatever happens to the plan.
+	LockSeconds int64 `json:"lock_seconds,omitempty"`
 	// FullEvery is how many backups a series has. The first one has the whole disks.
 	FullEvery int `json:"full_every,omitempty"`
 	// Check has each backup read back before it counts as good.
@@ -78,7 +81,7 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > overdueAfterMax:
 		return s, errors.New("the overdue threshold must be between 1 second and 31 days")
 	}
-	if err := p.CheckCounts(); err != nil {
+	if err := cmp.Or(p.CheckCounts(), retention.CheckLock(p.LockSeconds)); err != nil {
 		return s, err
 	}
 	return schedule.Parse(p.When, p.Zone)

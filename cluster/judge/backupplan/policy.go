@@ -72,7 +72,7 @@ type PostedPolicy struct {
 }
 
 // Level is the cluster level that the document needs.
-func (PostedPolicy) Level() int { return 4 }
+func (p PostedPolicy) Level() int { return max(4, p.Plan.Level()) }
 
 // SortPolicies sorts by precedence: those with a tag first, then by descending priority, then by name.
 func SortPolicies(all []PostedPolicy) {

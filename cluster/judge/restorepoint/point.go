@@ -90,9 +90,14 @@ type Point struct {
 	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
 	Encrypted  bool   `json:"encrypted,omitempty"`
 	MissingKey string `json:"missing_key,omitempty"`
+	// AgeFrom is its creation on the retention clock, which never jumps. It is not deleted for LockSeconds after that.
+	AgeFrom     time.Time `json:"age_from,omitzero"`
+	LockSeconds int64     `json:"lock_seconds,omitempty"`
+	// LockedUntil is the earliest end of its lock by the system clock. It is not stored.
+	LockedUntil time.Time `json:"locked_until,omitzero"`
 	// Status is set in listings, and is not stored.
 	Status Status `json:"status,omitempty"`
-	// Retention says why the guest's backup plan keeps it, or that it has expired. It is not stored either.
+	// Retention says why it is kept, or that it has expired. It is not stored either.
 	Retention []string `json:"retention,omitempty"`
 }
 

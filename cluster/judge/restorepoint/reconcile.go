@@ -88,6 +88,7 @@ func (p Point) seen(f Point, host string, now time.Time) Point {
 	default:
 		f.Hosts = append(slices.Clone(p.Hosts), host)
 	}
+	f.AgeFrom, f.LockSeconds = p.AgeFrom, p.LockSeconds
 	if p.Kind == SiteCopy {
 		f.Kind, f.Site = p.Kind, p.Site
 	}
@@ -123,6 +124,7 @@ func (p Point) without(host string, now time.Time) Point {
 }
 
 // Expire removes hosts that have left the cluster, and points that were deleted or have long been missing.
+// A locked point stays listed, so that it is still locked if it returns.
 func Expire(listed []Point, isMember func(host string) bool, now time.Time) []Point {
 	for i, p := range listed {
 		for _, host := range p.Hosts {
@@ -132,6 +134,6 @@ func Expire(listed []Point, isMember func(host string) bool, now time.Time) []Po
 		}
 	}
 	return slices.DeleteFunc(listed, func(p Point) bool {
-		return !p.MissingSince.IsZero() && (p.Deleting() || now.Sub(p.MissingSince) > MissingRetention)
+		return !p.MissingSince.IsZero() && p.LockSeconds == 0 && (p.Deleting() || now.Sub(p.MissingSince) > MissingRetention)
 	})
 }

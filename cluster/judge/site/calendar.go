@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 )
 
 // Level is the cluster level that the settings need.
@@ -11,7 +12,17 @@ func (s Settings) Level() int {
 	if s.From == nil {
 		return 0
 	}
-	return s.From.Level()
+	return max(s.From.Level(), retention.LockLevel(s.From.LockSeconds))
+}
+
+// Shortens reports whether complete settings keep or lock less than old.
+func (f *From) Shortens(old From) bool {
+	return f.KeepSeconds < old.KeepSeconds || f.ShorterThan(old.Calendar) || f.LockSeconds < old.LockSeconds
+}
+
+// RetentionText describes the retention: "14d, 10 yearly, locked for 30d".
+func (f *From) RetentionText() string {
+	return retention.FormatSeconds(f.KeepSeconds) + f.CalendarText() + retention.LockText(f.LockSeconds)
 }
 
 // Pinned returns, by folder, the highest number that the calendar keeps. Each period is represented by its first

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/names"
 )
@@ -18,7 +19,7 @@ import (
 const (
 	Kind       = "site"
 	RecordKind = "site-copy"
-	// RetentionKind is the backupplan.Calendar of a removed site, whose copies are still there.
+	// RetentionKind is the From of a removed site, whose copies are still there. Only its calendar was stored before level 5.
 	RetentionKind = "site-retention"
 )
 
@@ -71,6 +72,8 @@ type From struct {
 	// KeepSeconds is how far back the copies reach at least; 0: DefaultKeep.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
 	backupplan.Calendar
+	// LockSeconds is the minimum age of the copies. Existing ones keep it whatever happens to the site.
+	LockSeconds int64 `json:"lock_seconds,omitempty"`
 	// What the host has of a guest from the time when it ran here is not sent again: with ReuseDisks the disks of the deleted guest of its name, and with
 	// ReuseBackups its newest backup in that directory.
 	ReuseDisks   bool   `json:"reuse_disks,omitempty"`
@@ -87,6 +90,7 @@ func (s *Settings) Complete() error {
 		errs = append(errs, s.To.check())
 	default:
 		errs = append(errs, backupplan.CheckDirectory(s.From.Directory), s.From.CheckCounts(), complete(&s.From.KeepSeconds, DefaultKeep, "the retention of site copies"))
+		errs = append(errs, retention.CheckLock(s.From.LockSeconds))
 		if s.From.ReuseBackups != "" {
 			errs = append(errs, backupplan.CheckDirectory(s.From.ReuseBackups))
 		}

@@ -4,11 +4,13 @@ package snapshotplan
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/schedule"
@@ -33,7 +35,12 @@ type Plan struct {
 	KeepSeconds int64  `json:"keep_seconds"`
 	Memory      bool   `json:"memory,omitempty"`
 	NoFreeze    bool   `json:"no_freeze,omitempty"`
+	// LockSeconds is the minimum age of its snapshots. Existing ones keep it whatever happens to the plan.
+	LockSeconds int64 `json:"lock_seconds,omitempty"`
 }
+
+// Level is the cluster level that the plan needs.
+func (p Plan) Level() int { return retention.LockLevel(p.LockSeconds) }
 
 // Keep is for how long each snapshot stays.
 func (p Plan) Keep() time.Duration { return time.Duration(p.KeepSeconds) * time.Second }
@@ -46,6 +53,9 @@ func (p Plan) Complete() (Plan, error) {
 	}
 	if p.KeepSeconds < 1 || p.KeepSeconds > int64(hostinfo.MaxKeep/time.Second) {
 		return p, fmt.Errorf("specify the retention of scheduled snapshots, up to %d days", hostinfo.MaxKeep/(24*time.Hour))
+	}
+	if p.LockSeconds < 0 || p.LockSeconds > p.KeepSeconds {
+		return p, errors.New("the lock of scheduled snapshots must be between 0 and their retention")
 	}
 	if p.Memory && p.KeepsMoreThan(Most) {
 		return p, fmt.Errorf("that would keep more than %d snapshots, each with a full copy of the memory: take them less often, or shorten the retention", Most)
@@ -74,14 +84,9 @@ func (p Plan) KeepsMoreThan(n int) bool {
 
 // Words are the plan for people.
 func (p Plan) Words() string {
-	what, keep := "disks", p.Keep().String()
+	what, keep := "disks", retention.FormatSeconds(p.KeepSeconds)+retention.LockText(p.LockSeconds)
 	if p.Memory {
 		what = "disks and memory"
-	}
-	if hours := p.KeepSeconds / 3600; p.KeepSeconds%(24*3600) == 0 {
-		keep = fmt.Sprintf("%dd", hours/24)
-	} else if p.KeepSeconds%3600 == 0 {
-		keep = fmt.Sprintf("%dh", hours)
 	}
 	return fmt.Sprintf("%s (%s), %s, each kept for %s", p.When, p.Zone, what, keep)
 }

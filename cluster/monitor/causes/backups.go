@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
@@ -59,6 +60,18 @@ func lostPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) 
 		text := fmt.Sprintf("guest %s has missing restore points (%d): %s", guest, len(points), plain.Text(points[len(points)-1].Problem()))
 		remedy := fmt.Sprintf("mount the storage or find out who removed the files; `pollux guest restore-points %s` lists what is left", plain.Shell(guest))
 		found = append(found, raise(alarms.Alarm{Code: alarms.RestorePointMissing, Guest: guest}, text, remedy))
+	}
+	return found
+}
+
+// retentionChanges raises one alarm for each hold, and one for each recent reduction of a retention.
+func retentionChanges(f *picture.Picture) (found []alarms.Alarm) {
+	for _, h := range f.Holds {
+		found = append(found, raise(alarms.Alarm{Code: alarms.RetentionHold, Guest: h.Guest, Since: h.Since}, h.Text(), "watch the free disk space: "+h.Remedy()))
+	}
+	for _, n := range f.RetentionNotices {
+		a := alarms.Alarm{Code: alarms.RetentionReduced, Guest: n.Guest, Subject: strconv.FormatInt(n.At.UnixNano(), 36)}
+		found = append(found, raise(a, plain.Text(n.Text), "if that was not intended, run `pollux backup hold --all` and check the event log"))
 	}
 	return found
 }

@@ -34,6 +34,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
 	all = append(all, damagedPoints(f.DamagedPoints)...)
 	all = append(all, lostPoints(f.LostPoints)...)
+	all = append(all, retentionChanges(f)...)
 	explain := newExplainer(all, f.Hosts)
 	for i := range all {
 		all[i].Because = explain.alarm(&all[i])

@@ -26,11 +26,16 @@ var SetBackupPlan = declare(Declaration{
 	old := state.Plan
 	state = state.With(state.Replaced(plan, now))
 	effect := c.retentionEffect(backupjobs.Change{Guest: &c.before, Old: old, Next: state.Plan})
+	if old != nil && (old.Policy == "" || plan.LockSeconds < old.LockSeconds) { // otherwise the policy's backups are held
+		if err := c.checkShorterPlan(c.name, "guest "+c.name, old.Plan, q.BackupPlan, q.AllowDeletion, &effect); err != nil {
+			return nil, err
+		}
+	}
 	if *b = *state.Status(now, nil); effect.Warnings != nil {
 		b.Change = &effect
 	}
-	// Lowering only a count of recent backups needs no confirmation, which released clients could not give.
-	allowed := q.AllowDeletion || !state.HadCalendar && (old == nil || old.Policy == "")
+	// Explicitly lowering only a count of recent backups needs no confirmation, which released clients could not give.
+	allowed := q.AllowDeletion || q.Keep != 0 && !state.HadCalendar && (old == nil || old.Policy == "")
 	if err := cmp.Or(c.d.Node().CheckLevel(plan.Level()), c.checkDeletion(effect, allowed)); err != nil {
 		return nil, err
 	}
@@ -42,6 +47,7 @@ var RemoveBackupPlan = declare(Declaration{
 	Roles: admins,
 	Audit: logged("remove", "removed", "the backup plan of {guest}", opinfo.Exception),
 }, func(c *call, q *console.BackupOrder, b *console.Backups) (action, error) {
+	c.reduces(c.name, "removed the backup plan of guest "+c.name)
 	return func() error { return c.Backups.RemovePlan(c.ctx, &c.before, q.Operator) }, cmp.Or(c.backups(b), c.Backups.CheckRemove(&c.before))
 })
 

@@ -34,6 +34,15 @@ var SetBackupPolicy = declare(Declaration{
 		return nil, err
 	}
 	out.Guests, out.RetentionEffect = []string{}, c.retentionEffect(changes...)
+	err = c.d.Node().CheckLevel(p.Plan.Level())
+	for _, old := range c.Backups.Policies() {
+		if old.Name == p.Name && err == nil {
+			err = c.checkShorterPlan("", "backup policy "+p.Name, old.Plan, q.Plan, q.AllowDeletion, &out.RetentionEffect)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
 	var hosts []string
 	for _, change := range changes {
 		if change.Next != nil && change.Next.Policy == p.Name {
@@ -58,6 +67,7 @@ var RemoveBackupPolicy = declare(Declaration{
 }, func(c *call, _ *console.BackupOrder, out *console.BackupPolicyChange) (action, error) {
 	changes, err := c.Backups.PreviewPolicy(c.name, nil)
 	out.Guests, out.RetentionEffect = []string{}, c.retentionEffect(changes...)
+	c.reduces("", "removed the backup policy "+c.name)
 	return c.setPolicy(c.name, nil), err
 })
 
@@ -90,14 +100,18 @@ const expiringMax = 1000
 
 // retentionEffect describes changes of plans, with one warning for all guests that are affected alike.
 func (c *call) retentionEffect(changes ...backupjobs.Change) (e console.RetentionEffect) {
-	var losing []string
+	var losing, reduced []string
 	guests := map[string][]string{} // by warning
 	for _, change := range changes {
 		name, old, next := change.Guest.Guest, change.Old, change.Next
 		if old == next {
 			continue
 		}
-		if lost := backupplan.Expiring(old, next, c.Catalog.Owner(*change.Guest).Cluster, c.Catalog.List(name)); len(lost) > 0 {
+		lost := backupplan.Expiring(old, next, c.Catalog.Owner(*change.Guest).Cluster, c.Catalog.List(name))
+		if len(lost) > 0 || old != nil && (next == nil || next.Shortens(old.Plan)) {
+			reduced = append(reduced, name)
+		}
+		if len(lost) > 0 {
 			e.Expiring, losing = append(e.Expiring, lost...), append(losing, name)
 		}
 		var text string
@@ -111,9 +125,17 @@ func (c *call) retentionEffect(changes ...backupjobs.Change) (e console.Retentio
 		}
 		guests[text] = append(guests[text], name)
 	}
+	if len(reduced) == 1 {
+		c.reduces(reduced[0], "shortened the backup retention of guest "+reduced[0])
+	} else if len(reduced) > 1 {
+		c.reduces("", "shortened the backup retention of guests "+plain.Some(reduced, 4))
+	}
 	if n := len(e.Expiring); n > 0 {
 		oldest := slices.MinFunc(e.Expiring, func(a, b console.RestorePoint) int { return a.Time.Compare(b.Time) })
 		text := fmt.Sprintf("the new retention deletes %s after the next backup, the oldest from %s", plain.Count(n, "existing backup"), restorepoint.FormatTime(oldest.Time))
+		if slices.ContainsFunc(e.Expiring, func(p console.RestorePoint) bool { return p.LockSeconds > 0 }) {
+			text += ", but locked ones only when their lock has ended"
+		}
 		guests[text], e.Expiring = losing, e.Expiring[:min(n, expiringMax)]
 	}
 	for _, text := range slices.Sorted(maps.Keys(guests)) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -58,12 +59,13 @@ type call struct {
 	warnings []string        // are added to the response
 
 	// A check may change these.
-	conflict overlap.Request // what is checked against running operations; zero: nothing
-	danger   string          // what has to be confirmed; "": nothing
-	target   string          // the name that confirms it
-	what     string          // the name under which it is logged and forwarded: its own, or an alias
-	unlock   func()          // releases a lock that is held from the check to the end of the action
-	hasTask  bool            // a host runs the action as a task, so that it needs no followUp
+	conflict overlap.Request  // what is checked against running operations; zero: nothing
+	danger   string           // what has to be confirmed; "": nothing
+	target   string           // the name that confirms it
+	what     string           // the name under which it is logged and forwarded: its own, or an alias
+	unlock   func()           // releases a lock that is held from the check to the end of the action
+	notice   retention.Notice // see reduces
+	hasTask  bool             // a host runs the action as a task, so that it needs no followUp
 }
 
 // execute runs the steps that all operations share. The role was checked before it, and the outcome is logged after it (Server.answer).
@@ -85,6 +87,9 @@ func (c *call) execute(check func() (action, error)) (err error) {
 	}
 	if err == nil && !c.dryRun && act != nil {
 		if err = c.checkConfirmed(); err == nil {
+			err = c.notify()
+		}
+		if err == nil {
 			err = act()
 			c.followUp(err)
 		}

@@ -63,6 +63,9 @@ var DeleteGuest = declare(Declaration{
 	Audit: logged("delete", "deleted", "{guest}", opinfo.Exception),
 }, func(c *call, q *console.DeleteRequest, g *console.Guest) (action, error) {
 	_, err := c.Register.CheckDelete(c.name)
+	if err == nil {
+		err = c.Catalog.CheckSnapshots(c.name, "", "") // they would lose their memory and their listing
+	}
 	*g = c.planned(c.before)
 	return func() error {
 		if err := c.Register.Delete(c.ctx, c.name, q.Operator); err != nil {

@@ -67,6 +67,7 @@ var ExportPoint = declare(Declaration{
 	source, err := c.Points.Local(c.name, q.Point)
 	return func() error {
 		c.response = page(func(w http.ResponseWriter, r *http.Request) {
+			defer c.Catalog.Use(source.Point.Directory)()
 			w.Header().Set("Content-Type", octets)
 			if json.NewEncoder(w).Encode(source) == nil && http.NewResponseController(w).Flush() == nil {
 				<-r.Context().Done()

@@ -135,6 +135,9 @@ var ScheduleSnapshots = declare(Declaration{
 	Aliases: aliases{"unschedule-snapshots": logged("remove", "removed", "the snapshot schedule of {guest}", 0)},
 }, func(c *call, q *console.ScheduleSnapshotsRequest, out *console.SnapshotsScheduled) (_ action, err error) {
 	out.Schedule, err = c.Snapshots.Set(c.ctx, c.name, q.SnapshotPlan, q.Operator, true)
+	if err == nil {
+		err = cmp.Or(c.d.Node().CheckLevel(q.Level()), c.checkShorterSchedule(out.Schedule, q.AllowDeletion))
+	}
 	return func() (err error) {
 		out.Schedule, err = c.Snapshots.Set(c.ctx, c.name, q.SnapshotPlan, q.Operator, false)
 		return err
@@ -147,6 +150,9 @@ var DeleteSnapshot = declare(Declaration{
 	Audit: logged("delete", "deleted", "a snapshot[ {snapshot}] of {guest}", 0),
 }, func(c *call, q *console.DeleteSnapshotRequest, _ *console.Snapshots) (action, error) {
 	host, err := c.Restores.SnapshotHost(c.ctx, c.before, q.Snapshot, q.Host)
+	if err == nil {
+		err = c.Catalog.CheckSnapshots(c.name, host, q.Snapshot)
+	}
 	if err == nil && q.DryRun {
 		c.response, err = c.snapshots(c.r)
 	}

@@ -3,17 +3,20 @@ package api
 import (
 	"net/http"
 
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/console"
 )
 
 func (s *Server) restorePoints(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	points := s.d.Guests().Catalog.List(name)
+	gate := s.d.Guests().Catalog.Gate(name)
+	points := gate.Points
 	if a, err := s.d.Node().Find(name); err == nil {
 		points = s.d.Guests().Backups.State(&a).Plan.Explain(s.d.Guests().Catalog.Owner(a).Cluster, points)
 	} else if len(points) == 0 {
 		return nil, err
 	}
+	gate.Explain(points, backupplan.Expired, s.d.Config().Now())
 	return console.RestorePoints{Points: append([]console.RestorePoint{}, points...)}, nil
 }
 

@@ -87,6 +87,7 @@ func (s *Server) endpoints() []endpoint {
 		post[console.ContinueRequest, console.Session]("/api/v1/session/continue", s.continueSession, "Continue a session that another member has handed over"),
 		get[[]console.Receiver]("/api/v1/receivers", readers, s.receivers, "List alert receivers"),
 		get[console.Encryption]("/api/v1/encryption", everyUser, s.encryption, "List the encryption keys and the hosts that lack them"),
+		get[console.Holds]("/api/v1/holds", everyUser, s.holds, "List the holds on restore points"),
 		get[[]console.BackupPolicyStatus]("/api/v1/backup-policies", everyUser, s.backupPolicies, "List the backup policies in order of precedence"),
 		get[[]console.Image]("/api/v1/images", everyUser, s.images, "List the images of the library"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),

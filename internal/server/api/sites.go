@@ -45,9 +45,10 @@ var SetSite = declare(Declaration{
 		t, err := c.Sites.CheckSend(c.ctx, q.SiteSettings, q.Token)
 		return func() error { return c.Sites.Send(c.ctx, t, q.Operator) }, err
 	}
-	if old := c.Sites.Calendar(q.Name); q.From.ShorterThan(old) && !q.AllowDeletion { // as when only a new token is wanted
-		return nil, console.Errorf(console.CodeNeedsConfirmation,
-			"the site keeps recent%s copies, and would delete some: repeat that retention, or confirm with --allow-deletion (API: allow_deletion)", old.CalendarText())
+	if old := c.Sites.Retention(q.Name); q.From.Shortens(old) { // as when only a new token is wanted
+		if warning := c.shortens("", "the copies from site "+q.Name, old.RetentionText(), q.From.RetentionText()); !q.AllowDeletion {
+			return nil, needsConsent(warning)
+		}
 	}
 	t, err := c.Sites.CheckAccept(c.ctx, q.SiteSettings)
 	return func() (err error) {
@@ -62,6 +63,9 @@ var RemoveSite = declare(Declaration{
 	Audit: logged("remove", "removed", "a site[, {site}]", 0),
 }, func(c *call, _ *console.SiteOrder, out *[]console.Site) (action, error) {
 	t, err := c.Sites.Find(c.name)
+	if t.To != nil {
+		c.reduces("", "stopped sending copies to site "+t.Name)
+	}
 	return c.changeSite(out, c.Sites.Remove, t), err
 })
 

@@ -132,6 +132,8 @@ var seen = map[string]string{
 		snapshotplan.Plan: When Zone
 		console.RestorePoints: Warnings
 		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID MissingKey
+		retention.Hold: Guest Reason By
+		console.Holds: Warnings
 		hostinfo.Encryption: Unreachable Warnings
 		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
@@ -174,6 +176,7 @@ var looks = map[string]any{
 	"GET /api/v1/incidents/{id}":  console.Incident{},
 	"GET /api/v1/tasks":           console.Tasks{},
 	"GET /api/v1/encryption":      console.Encryption{},
+	"GET /api/v1/holds":           console.Holds{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 
 	"GET /api/v1/images": []console.Image{},

@@ -205,6 +205,8 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		{"POST" + g + "/backup-plan", "g", `{"directory":"` + dir + `","when":"daily 02:00"}`},
 		{"POST" + g + "/snapshot-schedule", "g", `{"when":"daily 03:00","keep_seconds":86400}`},
 		{"POST" + g + "/backup-adopt", "g", `{}`},
+		{"POST" + v1 + "/holds", "", `{"all":true}`},
+		{"POST" + v1 + "/holds/release", "", `{"all":true}`},
 		{"POST" + v1 + "/backup-policies", "", `{"name":"g","plan":{"directory":"` + dir + `","when":"daily 02:00","keep_yearly":10}}`},
 	} {
 		o.ask(ok, "", s[0], s[1], s[2])

@@ -26,7 +26,8 @@ func lookBackupPolicies(v *visit) (*view, error) {
 		Body: struct {
 			Policies    []backupPolicy
 			WithoutPlan []string
-		}{all, st.WithoutBackupPlan},
+			Holds       holdList
+		}{all, st.WithoutBackupPlan, v.holds("")},
 	}, nil
 }
 

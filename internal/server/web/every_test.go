@@ -87,6 +87,8 @@ var given = map[string]struct {
 
 	"POST /api/v1/guests/{name}/backup-adopt": doneTo("ehr-web", "backup-adopt", nil),
 	"POST /api/v1/backup-policies":            {"/backup-policies/gold/do/edit", confirmed(ofBackupPolicies.orders[1], planForm), "/backup-policies", `/gold/do/edit"`},
+	"POST /api/v1/holds":                      {"/holds/_all/do/place", nil, "/backup-policies", `/holds/_all/do/place"`},
+	"POST /api/v1/holds/release":              {"/holds/ehr-db/do/release", url.Values{"name": {"ehr-db"}}, "/guests/ehr-db/backups", `/holds/ehr-db/do/release"`},
 	"DELETE /api/v1/backup-policies/{name}":   {"/backup-policies/gold/do/remove", url.Values{"name": {"gold"}}, "/backup-policies", `/gold/do/remove"`},
 
 	"POST /api/v1/guest-orders":    {"/several", url.Values{"order": {"start"}, "guest": {"reports"}}, "/guests", `action="/several"`},

@@ -65,6 +65,7 @@ func forms() []form {
 		{path: "/several", page: "several", order: takeSeveral},
 		{path: "/tasks/{id}/stop", order: stopTask},
 		{path: "/backup-policies/{name}/do/{order}", page: "order", order: ofBackupPolicies.take},
+		{path: "/holds/{name}/do/{order}", page: "order", order: ofHolds.take},
 		{path: "/images/{name}/import", page: "imageimport", order: takeImageImport},
 		{path: "/images/{name}/do/{order}", page: "order", order: ofImages.take},
 		{path: "/placement", order: takePlacement},

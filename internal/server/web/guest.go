@@ -65,6 +65,7 @@ type guestBody struct {
 	Silent           bool // it runs, and has written nothing to its serial console
 	SyncDone, SyncOf uint64
 	RestorePoints    pointList
+	Holds            holdList
 }
 
 // Down says that nobody runs the guest: Primary is where it ran last.

@@ -44,6 +44,12 @@ var (
 			{Name: "host", Label: "Only on this host", Help: "Empty: both hosts have the directory", Now: ofPlan(func(p *console.BackupPlan) any { return p.Host })},
 			{Name: "keep", Label: "Retention (number of backups)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Keep })},
 		}, calendarFields(), []guestField{
+			lockField(func(g *console.Guest) int64 {
+				if !hasPlan(g) {
+					return 0
+				}
+				return g.Backups.Plan.LockSeconds
+			}),
 			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.FullEvery })},
 			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
@@ -87,7 +93,7 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 		When: q.text("when"), Zone: q.text("zone"), Directory: q.text("directory"), Host: q.text("host"),
 		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
 		Check: q.Get("check") == readBack, NoFreeze: hasPlan(g) && g.Backups.Plan.NoFreeze,
-		AllowUnencrypted: hasPlan(g) && g.Backups.Plan.AllowUnencrypted,
+		LockSeconds: lockOf(q), AllowUnencrypted: hasPlan(g) && g.Backups.Plan.AllowUnencrypted,
 	}}
 }
 

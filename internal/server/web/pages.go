@@ -34,6 +34,7 @@ func pages() []page {
 		{path: "/several", name: "several", fixed: true, look: lookSeveral},
 		{path: "/tasks", name: "tasks", look: lookTasks},
 		{path: "/tasks/{id}/stop", name: "order", fixed: true, look: lookStopTask},
+		{path: "/holds/{name}/do/{order}", name: "order", fixed: true, look: ofHolds.look},
 		{path: "/backup-policies", name: "backuppolicies", look: lookBackupPolicies},
 		{path: "/backup-policies/{name}/do/{order}", name: "order", fixed: true, look: ofBackupPolicies.look},
 		{path: "/placement", name: "placement", look: lookPlacement},

@@ -105,6 +105,7 @@ var diskOrders = []order[*console.Guest]{
 			{Name: "days", Label: "Retention (days)", Must: true, Now: func(g *console.Guest) string {
 				return strconv.FormatFloat(snapshotPlan(g).Keep().Hours()/24, 'f', -1, 64)
 			}},
+			lockField(func(g *console.Guest) int64 { return snapshotPlan(g).LockSeconds }),
 			{Name: "what", Label: "Include", Offers: func(g *console.Guest) []string { // what it has comes first
 				if snapshotPlan(g).Memory {
 					return []string{withMemory, disksOnly}
@@ -112,8 +113,9 @@ var diskOrders = []order[*console.Guest]{
 				return whatToKeep.Choices
 			}},
 		},
+		warns: func(g *console.Guest) bool { return g.SnapshotSchedule != nil },
 		call: bind(api.ScheduleSnapshots, func(g *console.Guest, q *formValues) console.ScheduleSnapshotsRequest {
-			return console.ScheduleSnapshotsRequest{SnapshotPlan: console.SnapshotPlan{When: q.text("when"), Zone: q.text("zone"),
+			return console.ScheduleSnapshotsRequest{AllowDeletion: q.Has("warned"), SnapshotPlan: console.SnapshotPlan{When: q.text("when"), Zone: q.text("zone"), LockSeconds: lockOf(q),
 				KeepSeconds: int64(q.number("days", 24*60*60)), Memory: q.Get("what") == withMemory, NoFreeze: snapshotPlan(g).NoFreeze}}
 		})},
 	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",

@@ -72,7 +72,7 @@ func (b *guestBody) backups(v *visit, _ string) {
 	points, err := v.restorePoints(b.Name)
 	older := max(0, len(points)-pointsShown)
 	b.RestorePoints = v.pointList(b.Name, b.Guest, points[:len(points)-older])
-	b.RestorePoints.Older = older
+	b.RestorePoints.Older, b.Holds = older, v.holds(b.Name)
 	if err != nil {
 		b.RestorePoints.Problem = complaint(asError(err))
 	}

@@ -139,7 +139,7 @@ func (s *search) pages() ([]thing, error) {
 		return thing{Title: title, Link: link, Facts: []fact{{"", about}}}
 	}
 	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
-		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag"),
+		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag, and holds on restore points"),
 		page("Images", "/images", "library: upload an ISO image, OVA or disk image"),
 		page("Placement", "/placement", "host pool and failover capacity")}
 	offer := func(p permission, pages ...thing) {

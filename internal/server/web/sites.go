@@ -55,7 +55,7 @@ func takeSite(v *visit, q url.Values) (string, *view, error) {
 		r.To = &console.SiteTo{Address: q.Get("address"), RateBytes: number("rate", 1<<10), Guests: split(q.Get("guests"))}
 	} else {
 		r.From = &console.SiteFrom{Directory: q.Get("directory"), QuotaBytes: number("quota", 1<<30), KeepSeconds: number("days", 24*3600)}
-		r.From.Calendar, r.AllowDeletion = calendarOf(values), q.Has("allow-deletion")
+		r.From.Calendar, r.From.LockSeconds, r.AllowDeletion = calendarOf(values), lockOf(values), q.Has("allow-deletion")
 		r.From.ReuseDisks, r.From.ReuseBackups = q.Get("reuse-disks") != "", q.Get("reuse-backups")
 	}
 	var set console.SiteSet

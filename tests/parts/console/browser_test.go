@@ -65,6 +65,7 @@ var shown = []struct {
 	{"image-import", "/images/pacs.ova/import", night},
 	{"order-cdrom", "/guests/reports/do/cdrom", night},
 	{"backup-policies", "/backup-policies", night},
+	{"order-hold", "/holds/_all/do/place", night},
 	{"order-backup-policy", "/backup-policies/gold/do/edit", night},
 	{"placement", "/placement", func() *invented.Site { return night().WithPool() }},
 	{"seals", "/seals", func() *invented.Site { return night().WithSeals(time.Now()) }},

@@ -16,6 +16,7 @@ options:
   keep_weekly: {description: Also keep one backup for each of this many weeks., type: int}
   keep_monthly: {description: Also keep one backup for each of this many months., type: int}
   keep_yearly: {description: Also keep one backup for each of this many years., type: int}
+  lock_seconds: {description: Minimum age of the backups. It cannot be shortened for existing ones., type: int}
   allow_deletion: {description: Confirm that shortening these deletes existing backups., type: bool}
   full_every: {description: Length of a backup chain. Its first backup is a full backup., type: int}
   check: {description: Read each backup back before it counts as good., type: bool}
@@ -29,12 +30,12 @@ EXAMPLES = r"""
 from ..module_utils.settings import given
 from ..module_utils.task import run
 
-CALENDAR = ("keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly")
+RETENTION = ("keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "lock_seconds")
 
 
 def work(task):
     p, route = task.params, ("guests", task.params["guest"], "backup-plan")
-    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check", "no_freeze") + CALENDAR}, when=p["schedule"]))
+    wanted = given(dict({key: p[key] for key in ("directory", "zone", "keep", "full_every", "check", "no_freeze") + RETENTION}, when=p["schedule"]))
     guest = task.api.guest(p["guest"])
     if not guest and (task.check_mode or p["state"] == "absent"):  # in check mode an earlier task may have made it
         task.result["changed"] = task.differs({}, wanted if p["state"] == "present" else {})
@@ -55,5 +56,5 @@ if __name__ == "__main__":
     run(work, dict(
         guest=dict(type="str", required=True), state=dict(type="str", choices=["present", "absent"], default="present"),
         directory=dict(type="str"), schedule=dict(type="str"), zone=dict(type="str"), keep=dict(type="int"), full_every=dict(type="int"), check=dict(type="bool"),
-        no_freeze=dict(type="bool"), allow_deletion=dict(type="bool"), **{key: dict(type="int") for key in CALENDAR}
+        no_freeze=dict(type="bool"), allow_deletion=dict(type="bool"), **{key: dict(type="int") for key in RETENTION}
     ))

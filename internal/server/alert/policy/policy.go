@@ -204,7 +204,7 @@ func (w *Watch) news(at time.Time, wish Wishes, r Record, due bool) (news []alar
 	type wait struct{ newest, oldest time.Duration }
 	waits := map[alarms.Severity]wait{}
 	for k, s := range w.sights {
-		if told, is := r.told[k]; is && !s.alarm.Severity.IsWorse(told.Severity) || !s.gone.IsZero() || s.alarm.Acknowledged != nil || !wish.Wants(&s.alarm) {
+		if told, is := r.told[k]; is && !s.alarm.Severity.IsWorse(told.Severity) || !s.gone.IsZero() || silenced(s.alarm) || !wish.Wants(&s.alarm) {
 			continue
 		}
 		lasts := at.Sub(s.came)
@@ -235,6 +235,9 @@ func (w *Watch) news(at time.Time, wish Wishes, r Record, due bool) (news []alar
 	}
 	return news
 }
+
+// silenced reports whether an acknowledgement keeps an alarm from being sent. An intruder must not hide a reduced retention that way.
+func silenced(a alarms.Alarm) bool { return a.Acknowledged != nil && a.Code != alarms.RetentionReduced }
 
 func age(at time.Time, a alarms.Alarm) time.Duration {
 	if a.Since.IsZero() {

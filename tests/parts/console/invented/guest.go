@@ -31,6 +31,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 	s.Set("/tokens", M{"token": "pollux-join-1.eyJhIjoiMTAuNzcuMS4xOjc3MDAifQ.Yx7Vn0c", "name": "c", "role": "host", "expires": now.Add(time.Hour)})
 	s.Set("/receivers", receivers(now)).Set("/receivers/night/test", M{"name": "night", "member": "b", "arrived": true})
 	s.Set("/encryption", M{"enabled": true, "keys": []M{{"id": "5d1c0a7be3f24986", "added": now.Add(-900 * time.Hour), "current": true}}})
+	s.Set("/holds", M{"holds": []M{{"guest": "ehr-db", "by": "admin", "reason": "suspected ransomware", "since": "2026-12-24T18:40:00Z"}}})
 	s.Set("/backup-policies", []M{{"name": "gold", "tag": "clinical", "guests": []string{"ehr-db", "ehr-web"}, "plan": M{
 		"when": "daily 02:00", "zone": "Europe/Berlin", "directory": "/backup/pollux", "keep": 14, "keep_monthly": 12, "keep_yearly": 10, "full_every": 7, "overdue_after_seconds": 21600,
 	}}})

@@ -1,0 +1,110 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/retention"
+	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
+)
+
+// Gate returns what this member knows about the points of a guest. It may lag behind: only Delete is binding.
+func (c *Catalog) Gate(guest string) *retention.Gate {
+	g := &retention.Gate{Points: c.List(guest), Hold: c.holdOn(guest), InUse: c.inUse(), CurrentLock: c.currentLocks(guest)}
+	g.Now, _ = c.clock()
+	for i, p := range g.Points {
+		g.Points[i] = g.Lock(p, g.CurrentLock(p))
+	}
+	for _, t := range c.sites() {
+		if t.To == nil || len(t.To.Guests) > 0 && !slices.Contains(t.To.Guests, guest) {
+			continue
+		}
+		if b := t.Record(c.p.Node.Document(site.RecordKind, t.RecordName(guest))).Sending; b != nil {
+			g.Sending = append(g.Sending, b.Directory)
+		}
+	}
+	return g
+}
+
+// CheckSnapshots refuses if a lock or hold covers a guest's snapshot on a host, or with an empty name any of its snapshots.
+func (c *Catalog) CheckSnapshots(guest, host, name string) error {
+	g := c.Gate(guest)
+	for _, p := range slices.Backward(g.Points) {
+		if p.Name == "" || p.Status == restorepoint.Missing || name != "" && (p.Name != name || !slices.Contains(p.Hosts, host)) {
+			continue
+		}
+		if err := g.Check(retention.Deletion{Guest: guest, Directory: p.Directory, Explicit: true}); err != nil {
+			return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		}
+	}
+	return nil
+}
+
+// Delete calls remove unless the gate returns a *retention.Veto. It needs a quorum: a host that is cut off may have missed a hold.
+func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func() error) error {
+	if d.Snapshot == "" {
+		c.Publish(ctx, d.Guest, d.Directory) // another host may have listed them
+	}
+	if c.enforces() {
+		if _, err := c.tick(ctx); err != nil {
+			return fmt.Errorf("check for locks and holds: %w", err)
+		}
+	}
+	checked := func() error {
+		if err := c.Gate(d.Guest).Check(d); err != nil {
+			return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		}
+		return remove()
+	}
+	if d.Snapshot == "" {
+		return c.deleteBackups(ctx, d, checked)
+	}
+	err := checked()
+	if err == nil && c.unlist(ctx, d.Guest, d.Directory) != nil {
+		c.Refresh(d.Guest)
+	}
+	return err
+}
+
+// unlist removes the points of a directory that this host has deleted.
+func (c *Catalog) unlist(ctx context.Context, guest, dir string) error {
+	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
+		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
+			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
+		})
+	})
+}
+
+// deleteBackups marks the points first, so that no scan reports them as lost, even after a crash, and no other
+// deletion counts on them. Points that the gate or the storage refuses to delete stay listed.
+func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remove func() error) error {
+	marked := map[string]bool{}
+	err := c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+		for i, p := range points {
+			if d.Covers(p) && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) {
+				points[i].Expires, marked[p.ID] = c.p.Config.Now(), true
+			}
+		}
+		return points
+	})
+	if err != nil && !errors.Is(err, ErrFull) {
+		return err
+	}
+	failure := remove()
+	if failure != nil {
+		c.Publish(ctx, d.Guest, d.Directory) // some may be gone
+	}
+	return errors.Join(failure, c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+		for i, p := range points {
+			if marked[p.ID] {
+				points[i].Expires = time.Time{}
+			}
+		}
+		return slices.DeleteFunc(points, func(p restorepoint.Point) bool { return marked[p.ID] && failure == nil })
+	}))
+}

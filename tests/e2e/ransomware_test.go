@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/docs"
+	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tests/loopdev"
+)
+
+// manualCommands returns the commands in a section of docs/ransomware.md.
+func manualCommands(t *testing.T, heading string) []string {
+	page, err := fs.ReadFile(docs.Pages, "ransomware.md")
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	commands := regexp.MustCompile(`(?m)^ {4,}pollux .*`).FindAllString(section, -1)
+	if len(commands) == 0 {
+		t.Fatalf("no commands under %q: %v", heading, err)
+	}
+	return commands
+}
+
+// The commands come from the manual. Only the guest's name, the directory and the time are replaced.
+func TestRansomwareProcedure(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	s := &sleeper{t: t, stage: newStageWith(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 8<<30), Silence: 2 * time.Second})}
+	s.name = s.protected().Name
+	w, dir, clean := s.stage.Node("w"), filepath.Join(s.stage.Lab.Dir, "backups"), ""
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	run := func(commands ...string) {
+		t.Helper()
+		for _, line := range commands {
+			line = strings.NewReplacer("ehr", s.name, "/backup/pollux", dir, "2026-12-24 18:30", clean).Replace(line)
+			out, err := w.Exec(t.Context(), "", "sh", "-c", `pollux() { "$0" --socket `+w.Config.Socket()+` "$@"; }; `+line, testbed.Program)
+			if t.Log(line, "\n", out); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	s.conn = connect(t, s.stage)
+	s.learn("clean")
+	run(manualCommands(t, "Lock restore points")...)
+	scheduled := s.await("it had a snapshot", func(g *console.Guest) bool { return !g.SnapshotSchedule.Last.IsZero() && len(g.Snapshots) > 0 }).Snapshots[0].Name
+	run("pollux backup plan run ehr")
+	clean = time.Now().UTC().Format(time.RFC3339Nano)
+	before, err := w.Client().RestorePoints(t.Context(), s.name)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	t.Log("an intruder with an administrator's account strikes")
+	s.learn("encrypted")
+	run("pollux guest snapshot schedule ehr --off", `pollux backup plan set ehr --to /backup/pollux --when "every 366d" --keep 1 --full-every 1 --allow-deletion`,
+		"pollux backup plan run ehr", "pollux guest snapshot create ehr evidence")
+	s.snapshot(false, "is locked", "delete", scheduled, "--yes")
+
+	for i, command := range manualCommands(t, "Recover from an attack") {
+		if i > 0 {
+			s.snapshot(false, "on hold", "delete", "evidence", "--yes")
+		}
+		run(command)
+	}
+	s.protected()
+	if got := (&sleeper{t: t, conn: connect(t, s.stage)}).ask("GET", "key").Text; got != "clean" {
+		t.Errorf("the guest holds %q", got)
+	}
+	s.snapshot(true, "", "delete", "evidence", "--yes")
+	for _, p := range before.Points {
+		run("pollux disk check " + p.Directory)
+	}
+}
