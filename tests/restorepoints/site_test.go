@@ -35,6 +35,7 @@ gossip_address = "%[2]s:7701"
 api_address = "%[2]s:7702"
 replication_address = "%[2]s"
 `, m.Dir, address), 0o600))
+	r.must(m.PowerOn())
 	r.must(errorOf(m.Exec(r.t.Context(), "", testbed.Program, "init", "--config", file)))
 	r.must(errorOf(m.Run("daemon.log", testbed.Program, "host", "--config", file)))
 	r.site = secondSite{client: console.NewClient(filepath.Join(m.Dir, "run", "pollux.sock")), copies: map[string]*point{}}

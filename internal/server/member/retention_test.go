@@ -8,11 +8,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/console"
 )
 
 func (s loneSite) listed() []console.RestorePoint {
 	list, err := s.client.RestorePoints(s.t.Context(), "g")
-	if isCode(err, console.CodeNotFound) {
+	if isCode(err, console.CodeNoSuchGuest) {
 		return nil
 	}
 	s.ok(nil, err)
