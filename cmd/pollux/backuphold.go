@@ -16,11 +16,11 @@ func (p *program) holdCommands() []*cobra.Command {
 	hold := p.changeHoldCommand("hold", "Stop all deletion of backups, snapshots and site copies", (*console.Client).PlaceHold)
 	hold.Long = `Use it at the first sign of ransomware, or as a legal hold. New restore points are still created, so watch the free
 disk space. An alarm stays until "pollux backup release". Another site needs a hold of its own.`
-	release := p.changeHoldCommand("release", "Release a hold on restore points", (*console.Client).ReleaseHold)
+	release := p.changeHoldCommand("release", "Release a hold", (*console.Client).ReleaseHold)
 	release.Long = `Restore points that expired during the hold are then deleted, and alert receivers are notified. --all releases only
 the hold that was placed with --all.`
 	return []*cobra.Command{hold, release, p.withOutput(&cobra.Command{
-		Use: "holds", Short: "List the holds on restore points", Args: cobra.NoArgs,
+		Use: "holds", Short: "List the holds", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Holds(cmd.Context())
 			return p.respond(cmd, all, err, func(w io.Writer) { showHolds(w, all) })

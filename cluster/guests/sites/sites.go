@@ -224,6 +224,7 @@ func (s *Sites) tend(ctx context.Context, t *site.Site) {
 		repeat(func() { h.tick(ctx, l.changed.Swap(false)) })
 		repeat(func() { l.round(ctx) })
 	} else {
+		s.depot(t.Name).stale.Store(true) // the retention may have changed
 		failed := map[string]time.Time{}
 		repeat(func() { s.sweep(ctx, t) })
 		repeat(func() { s.pruneDue(ctx, t, failed) })

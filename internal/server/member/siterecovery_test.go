@@ -154,7 +154,7 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	const good, damaged, remote = restorepoint.Good, restorepoint.Damaged, restorepoint.Remote
 	ctx, north, south := t.Context(), newLoneSite(t, "a"), newLoneSite(t, "c")
 	disk := north.plansGuest("g", 1<<16, 1)
-	line := north.sendsTo(south, "north", console.SiteFrom{})
+	north.sendsTo(south, "north", console.SiteFrom{})
 	var images []string
 	for n := 1; n <= 3; n++ {
 		north.runsPlan("g")
@@ -165,14 +165,17 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	// The first two series have expired. Reading back the third finds damage, so the second stays.
 	south.stop()
 	south.corrupts(images[2], disk)
-	for _, image := range images {
-		south.ok(nil, os.Chtimes(image, time.Time{}, time.Now().Add(-2*site.DefaultKeep)))
-	}
 	south.start()
+	south.eventually("the catalogue is loaded", func() bool { return second(south.client.RestorePoints(ctx, "g")) == nil })
+	running := time.Now() // ages count only while the cluster runs
+	brief := console.SiteSettings{Name: "north", From: &console.SiteFrom{Directory: south.depot, QuotaBytes: 1 << 30, KeepSeconds: 1}}
+	south.eventually("the retention is shorter than the copies' age", func() bool {
+		return time.Since(running) > 2*time.Second && second(south.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: brief, AllowDeletion: true})) == nil
+	})
 	south.listsCopies(good, damaged)
 
 	// The next heartbeat has the sender begin a new series.
-	north.beatsNow(line)
+	north.sendsTo(south, "north", console.SiteFrom{})
 	north.listsCopies(remote, damaged, remote)
 
 	south.corrupts(south.gets("north", 3), disk)
