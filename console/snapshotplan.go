@@ -28,7 +28,6 @@ type ScheduleSnapshotsRequest struct {
 // SnapshotsScheduled is the answer to a ScheduleSnapshotsRequest.
 type SnapshotsScheduled struct {
 	Schedule *SnapshotSchedule `json:"schedule,omitempty"` // missing: the guest has none
-	Warnings []string          `json:"warnings,omitempty"`
 }
 
 // ScheduleSnapshots sets or ends a guest's schedule for snapshots.

@@ -125,7 +125,6 @@ the newest. A missed snapshot raises an alarm. This replaces the guest's existin
 			r.Operator = operator()
 			now, err := p.client().ScheduleSnapshots(cmd.Context(), args[0], r)
 			return p.respond(cmd, now, err, func(w io.Writer) {
-				warn(cmd, now.Warnings)
 				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), plain.Text(args[0]), scheduleText(now.Schedule))
 			})
 		},
