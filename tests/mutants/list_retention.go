@@ -45,6 +45,13 @@ func retention() []Mutant {
 			Package: "./cluster/judge/retention", Run: "^TestLockOnlyGrows$",
 		},
 		{
+			Name:    "a backup is unlocked under another path",
+			File:    "cluster/judge/retention/lock.go",
+			There:   `longest[content]; locked {`,
+			Wrong:   `longest[content]; locked && !mistaken {`,
+			Package: "./cluster/judge/retention", Run: "^TestShareLocks$",
+		},
+		{
 			Name:    "a scan drops locks",
 			File:    "cluster/judge/restorepoint/reconcile.go",
 			There:   `= p.AgeFrom, p.LockSeconds`,

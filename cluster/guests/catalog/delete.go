@@ -20,7 +20,8 @@ func (c *Catalog) Gate(guest string) *retention.Gate {
 	for i, p := range g.Points {
 		g.Points[i] = g.Lock(p, g.CurrentLock(p))
 	}
-	for _, t := range c.sites() {
+	retention.ShareLocks(g.Points)
+	for _, t := range c.Sites() {
 		if t.To == nil || len(t.To.Guests) > 0 && !slices.Contains(t.To.Guests, guest) {
 			continue
 		}
@@ -46,6 +47,7 @@ func (c *Catalog) CheckSnapshots(guest, host, name string) error {
 }
 
 // Delete calls remove unless the gate returns a *retention.Veto. It needs a quorum: a host that is cut off may have missed a hold.
+// Each call asks again, because the previous deletion can have taken minutes.
 func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func() error) error {
 	if d.Snapshot == "" {
 		c.Publish(ctx, d.Guest, d.Directory) // another host may have listed them
@@ -83,11 +85,13 @@ func (c *Catalog) unlist(ctx context.Context, guest, dir string) error {
 // deleteBackups marks the points first, so that no scan reports them as lost, even after a crash, and no other
 // deletion counts on them. Points that the gate or the storage refuses to delete stay listed.
 func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remove func() error) error {
-	marked := map[string]bool{}
+	marked, contents := map[string]bool{}, map[restorepoint.Content]bool{}
 	err := c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
 			if d.Covers(p) && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) {
 				points[i].Expires, marked[p.ID] = c.p.Config.Now(), true
+				content, known := p.Content()
+				contents[content] = known
 			}
 		}
 		return points
@@ -105,6 +109,10 @@ func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remov
 				points[i].Expires = time.Time{}
 			}
 		}
-		return slices.DeleteFunc(points, func(p restorepoint.Point) bool { return marked[p.ID] && failure == nil })
+		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
+			content, _ := p.Content()
+			formerPath := contents[content] && !p.MissingSince.IsZero() // it would now count as lost
+			return failure == nil && (marked[p.ID] || formerPath)
+		})
 	}))
 }

@@ -26,7 +26,7 @@ func (c *Catalog) currentLocks(guest string) func(restorepoint.Point) int64 {
 		backups = backupplan.Read(&a, c.p.Node.Document(backupplan.PlanKind, guest), board.Document{}).Plan
 		snapshots = snapshotplan.Read(&a, c.p.Node.Document(snapshotplan.PlanKind, guest), board.Document{}).Plan
 	}
-	sites := c.sites()
+	sites := c.Sites()
 	return func(p restorepoint.Point) int64 {
 		switch {
 		case p.Offsite:
@@ -45,7 +45,8 @@ func (c *Catalog) currentLocks(guest string) func(restorepoint.Point) int64 {
 	}
 }
 
-func (c *Catalog) sites() (all []site.Site) {
+// Sites returns the sites that this cluster sends copies to or receives them from.
+func (c *Catalog) Sites() (all []site.Site) {
 	for _, d := range c.p.Node.Documents(site.Kind) {
 		if t, is := site.Of(d); is {
 			all = append(all, t)
@@ -80,6 +81,7 @@ func (c *Catalog) stamp(ctx context.Context, guest string, old []page, points []
 		}
 		points[i] = g.Lock(p, lock(p))
 	}
+	retention.ShareLocks(points)
 	return nil
 }
 

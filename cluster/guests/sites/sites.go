@@ -82,14 +82,7 @@ func refuse(format string, a ...any) error {
 	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, a...))
 }
 
-func (s *Sites) all() (all []site.Site) {
-	for _, d := range s.p.Node.Documents(site.Kind) {
-		if t, is := site.Of(d); is {
-			all = append(all, t)
-		}
-	}
-	return all
-}
+func (s *Sites) all() []site.Site { return s.p.Catalog.Sites() }
 
 // Find finds a site.
 func (s *Sites) Find(name string) (site.Site, error) {

@@ -101,6 +101,21 @@ type Point struct {
 	Retention []string `json:"retention,omitempty"`
 }
 
+// Content identifies a backup regardless of its path, on which its ID depends.
+type Content struct {
+	uuid   string
+	time   int64
+	number int
+}
+
+// Content is known for this site's backups and site copies that have a readable header.
+func (p Point) Content() (c Content, known bool) {
+	if p.Name != "" || p.Offsite || p.Time.IsZero() {
+		return c, false
+	}
+	return Content{p.UUID, p.Time.UnixNano(), p.Number}, true
+}
+
 // WithStatus returns the point with its Status set.
 func (p Point) WithStatus(reachable func(host string) bool) Point {
 	switch {

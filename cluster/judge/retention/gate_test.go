@@ -67,3 +67,17 @@ func TestLockOnlyGrows(t *testing.T) {
 		t.Error("the lock does not end")
 	}
 }
+
+func TestShareLocks(t *testing.T) {
+	g := chains()
+	for i := range g.Points {
+		g.Points[i].Time = noon // the first and the last are now the same backup
+	}
+	g.Points[0].LockSeconds, g.Points[2].LockSeconds, g.Points[2].AgeFrom = day, 60, g.Now
+	ShareLocks(g.Points)
+	for i, want := range []time.Duration{23 * time.Hour, 0, 23 * time.Hour} {
+		if left := max(0, g.lockLeft(g.Points[i])); left != want {
+			t.Errorf("point %d is locked for %v, want %v", i, left, want)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package retention
 import (
 	"fmt"
 	"time"
+
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 )
 
 const (
@@ -19,6 +21,24 @@ func CheckLock(seconds int64) error {
 		return fmt.Errorf("a lock must be between 0 and %d days", lockDaysMax)
 	}
 	return nil
+}
+
+// ShareLocks gives all entries of one backup the lock that ends last, in place. A backup has an entry for each path
+// under which it was found, and a symbolic link or another mount point leads to the same files.
+func ShareLocks(points []restorepoint.Point) {
+	end := func(p restorepoint.Point) time.Time { return p.AgeFrom.Add(time.Duration(p.LockSeconds) * time.Second) }
+	longest := map[restorepoint.Content]restorepoint.Point{}
+	for _, p := range points {
+		if content, known := p.Content(); known && p.LockSeconds > 0 && end(p).After(end(longest[content])) {
+			longest[content] = p
+		}
+	}
+	for i, p := range points {
+		content, _ := p.Content()
+		if from, locked := longest[content]; locked {
+			points[i].AgeFrom, points[i].LockSeconds = from.AgeFrom, from.LockSeconds
+		}
+	}
 }
 
 // LockLevel is the cluster level that settings with this lock need.

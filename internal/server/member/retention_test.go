@@ -2,7 +2,9 @@ package member
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
@@ -88,4 +90,27 @@ func TestChainOutlastsItsTransfer(t *testing.T) {
 	north.copyOf("g", "the transfer has ended", func(c site.Copy) bool { return !c.Sending })
 	north.completesPlan()
 	north.eventually("the first chain is deleted", func() bool { _, err := os.Stat(first.Directory); return err != nil })
+}
+
+func TestLocksSurviveAnotherPath(t *testing.T) {
+	t.Parallel()
+	s := newLoneSite(t, "a")
+	s.plansGuest("g", 1<<20, 1)
+	before, after := s.plans+"/before", s.plans+"/after"
+	s.ok(nil, os.Mkdir(before, 0o700))
+	backUp := func(dir string, lock int64) {
+		p := console.BackupPlan{Directory: dir, When: "every 366d", Keep: 1, FullEvery: 1, LockSeconds: lock}
+		s.ok(s.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: p, AllowDeletion: true}))
+		s.completesPlan()
+	}
+	backUp(before, longLock)
+	backUp(before, 0)
+	s.ok(nil, os.Rename(before, after))
+	s.eventually("the unlocked backup is deleted, and not listed as missing", func() bool {
+		backUp(after, 0)
+		return !slices.ContainsFunc(s.listed(), func(p console.RestorePoint) bool { return strings.Contains(p.Directory, "/g.0002.") })
+	})
+	if images, _ := filepath.Glob(after + "/g.0001.*/*.qcow2"); len(images) != 1 {
+		t.Errorf("the locked backup has the images %v", images)
+	}
 }
