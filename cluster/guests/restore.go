@@ -105,6 +105,11 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	if err != nil {
 		return p, err
 	}
+	if w.Kind == hostinfo.JobSnapshot && w.Host == "" && !w.Memory && a.Mode == pact.Protected {
+		if _, err := r.Admit(ctx, w.Order, hosts[0]); err != nil { // a backup there can take hours, or hang
+			hosts = []string{a.Primary.Host}
+		}
+	}
 	if err := r.look(ctx, &p, hosts); err != nil {
 		return p, err
 	}

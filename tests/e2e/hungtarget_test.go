@@ -82,6 +82,7 @@ func TestHungBackupTarget(t *testing.T) {
 	_, err = host.Client().Backup(t.Context(), s.name, console.BackupRequest{Directory: target, Series: true})
 	must(err)
 	await("the server to hang", server.hung.Load)
+	s.snapshot(true, "", "create", "on-the-primary")
 
 	_, err = host.Command(t.Context(), "", "guest", "create", "second", "--kernel", "builtin:ledger", "--memory", "32M", "--hosts", host.Name, "--start")
 	must(err)

@@ -74,7 +74,7 @@ func TestOverlappingOperations(t *testing.T) {
 	check(overlap.Backup, "b", backup)
 	check(overlap.Clone, "b", func(dry bool) (any, error) { return c.Clone(ctx, "g", console.RestoreRequest{As: "x", DryRun: dry}) })
 	snapshot("s", "b")
-	snapshot("s", "a")
+	snapshot("s", "") // the primary's host stands in
 	p.copies("b")
 	check(overlap.Stop, "", func(dry bool) (any, error) { return c.Stop(ctx, "g", console.StopRequest{DryRun: dry}) })
 	p.w.sees("the backup is aborted", func(g *console.Guest) bool { return g.State == "stopped" && g.Backups == nil })
