@@ -29,7 +29,7 @@ func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), e
 		return nil, nil, fmt.Errorf("create a FUSE file system: %w", err)
 	}
 	top := &fs.Inode{}
-	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: readMax, DisableXAttrs: true}, OnAdd: func(ctx context.Context) {
+	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: readMax, DisableXAttrs: true, DisableSplice: true}, OnAdd: func(ctx context.Context) {
 		for _, d := range disks {
 			top.AddChild(d.Name, top.NewPersistentInode(ctx, &file{disk: d, failing: failing}, fs.StableAttr{Mode: unix.S_IFREG}), false)
 		}
