@@ -24,6 +24,7 @@ type ovf struct {
 // bus is where a disk can hang.
 type bus struct {
 	kind   string // its resource type
+	vmware string // scsi, sata, nvme or ide
 	number int
 }
 

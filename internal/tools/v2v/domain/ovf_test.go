@@ -137,7 +137,7 @@ func TestOVFDisksOfOthers(t *testing.T) {
 		"one on a website": {other("17", "HostResource", "ovf:/file/f4"), Disk{Source: "four .img", Elsewhere: "download it from https://example.org/four%20.img to the directory of the VM definition"}},
 	} {
 		text := strings.Replace(envelope("", "", gibibyte+c.item), "</References>", `<File ovf:id="f3" ovf:href="three%20.img"/><File ovf:id="f4" ovf:href="https://example.org/four%20.img"/></References>`, 1)
-		c.want.Name, c.want.Packed = "disk", c.want.Source != ""
+		c.want.Name, c.want.Packed, c.want.Foreign = "disk", c.want.Source != "", true // none says that it is virtio
 		if d := parse(t, text); len(d.Disks) != 1 || d.Disks[0] != c.want {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, d.Disks, c.want)
 		}
@@ -165,7 +165,7 @@ func TestOVFDialects(t *testing.T) {
 		"oVirt": {"<BiosType>3</BiosType><TemplateId/><VmType>1</VmType>", strings.Replace(card, "</Item>", "<rasd:MACAddress>00:1a:4a:01:02:03</rasd:MACAddress></Item>", 1), Net{Network: "lan", MAC: "00:1a:4a:01:02:03"}, true},
 	} {
 		d := parse(t, envelope("", c.system, gibibyte+c.items))
-		if len(d.Nets) != 1 || d.Nets[0] != c.net || d.Firmware != c.firmware || c.firmware != (about(d, "BIOS boot") == "") {
+		if c.net.Foreign = true; len(d.Nets) != 1 || d.Nets[0] != c.net || d.Firmware != c.firmware || c.firmware != (about(d, "BIOS boot") == "") {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}
@@ -212,5 +212,15 @@ func TestOVFCollections(t *testing.T) {
 	}
 	if d, err := Parse([]byte(alike), Options{Machine: "n"}); err != nil || d.Name != "records" || about(d, `VM "m"`) == "" {
 		t.Errorf("the second one of that name: %+v, %v", d, err)
+	}
+}
+
+func TestOVFKeepsBootDiskAndNICOrder(t *testing.T) {
+	nic := func(at string) string { return item("", "ResourceType", "10", "AddressOnParent", at, "Connection", at) }
+	scsi := func(n string) string { return item("", "InstanceID", "1"+n, "ResourceType", "6", "Address", n) }
+	d := parse(t, envelope("", "", nic("10")+gibibyte+scsi("0")+scsi("1")+nic("7")+diskItem("20", "10", "0", "ovf:/disk/d1")+
+		diskItem("21", "11", "2", "ovf:/disk/d2")+`<vmw:ExtraConfig vmw:key="bios.hddOrder" vmw:value="sata0:0, scsi1:2,scsi0:0"/>`))
+	if d.Disks[0].Name != "disk 21" || d.Nets[0].Network != "7" || d.Nets[1].Network != "10" {
+		t.Errorf("%+v, %+v", d.Disks, d.Nets)
 	}
 }

@@ -53,7 +53,7 @@ func (o *ovf) disk(i *element, name string) error {
 	resource := i.child("HostResource")
 	resource.pass()
 	ref := resource.text()
-	disk := Disk{Name: name, Boots: number(i.child("BootOrder")) == 1 || strings.Contains(i.child("Connection").text(), "bootable=true")}
+	disk := Disk{Name: name, Foreign: true, Boots: number(i.child("BootOrder")) == 1 || strings.Contains(i.child("Connection").text(), "bootable=true")}
 	var file string
 	switch k := o.entry(i, ref); {
 	case k != nil:
@@ -65,7 +65,7 @@ func (o *ovf) disk(i *element, name string) error {
 		if disk.SizeBytes, err = o.capacity(k); err != nil && file == "" { // otherwise the image says it
 			return err
 		}
-		disk.Foreign = !oneOf(k.attr("disk-interface"), "", "virtio")
+		disk.Foreign = !oneOf(k.attr("disk-interface"), "virtio")
 		disk.Boots = disk.Boots || oneOf(k.attr("boot"), "true")
 		if parent := k.attr("parentRef"); parent != "" {
 			return fmt.Errorf("%w: %q is a delta of the disk %q: export the VM without snapshots", ErrDescription, short(name), short(parent))

@@ -37,9 +37,10 @@ func (o *ovf) hardware(h *element, configuration string) error {
 	chosen := items(h, configuration)
 	for _, i := range chosen { // before the disks that hang on them
 		if kind := i.child("ResourceType").text(); oneOf(kind, ovfIDE, ovfSCSI, ovfStorage) {
-			o.buses[instance(i)] = bus{kind: kind, number: max(number(i.child("Address")), number(i.child("BusNumber")))}
+			o.buses[instance(i)] = bus{kind: kind, vmware: vmwareBus(kind, i.child("ResourceSubType").text()), number: max(number(i.child("Address")), number(i.child("BusNumber")))}
 		}
 	}
+	sortNICs(chosen)
 	for _, i := range chosen {
 		if err := o.item(i); err != nil {
 			return err
@@ -47,6 +48,31 @@ func (o *ovf) hardware(h *element, configuration string) error {
 	}
 	o.settings(h)
 	return nil
+}
+
+// vmwareBus is the name of a controller's bus in VMware's settings.
+func vmwareBus(kind, subtype string) string {
+	if strings.Contains(subtype, "nvme") {
+		return "nvme"
+	}
+	return map[string]string{ovfIDE: "ide", ovfSCSI: "scsi", ovfStorage: "sata"}[kind]
+}
+
+// sortNICs orders the NICs among items by their addresses, if all have one. That order decides which is eth0.
+func sortNICs(items []*element) {
+	isOther := func(i *element) bool { return i.child("ResourceType").text() != ovfEthernet }
+	nics := slices.DeleteFunc(slices.Clone(items), isOther)
+	if slices.ContainsFunc(nics, func(i *element) bool { return i.child("AddressOnParent") == nil }) {
+		return
+	}
+	slices.SortStableFunc(nics, func(a, b *element) int {
+		return cmp.Compare(number(a.child("AddressOnParent")), number(b.child("AddressOnParent")))
+	})
+	for at, i := range items {
+		if !isOther(i) {
+			items[at], nics = nics[0], nics[1:]
+		}
+	}
 }
 
 // item reads one device.
@@ -141,7 +167,7 @@ func (o *ovf) ethernet(i *element, model string) {
 	if n.Network == "" {
 		n.Network, n.Apart = fmt.Sprintf("card%d", len(o.Nets)), "the definition specifies no network for it"
 	}
-	n.Foreign = !oneOf(model, "virtio", "3", "") // oVirt's number for virtio
+	n.Foreign = !oneOf(model, "virtio", "virtio-net", "3") // oVirt's number for virtio
 	for _, c := range i.all("Config") {
 		if c.attr("key") == "slotInfo.pciSlotNumber" {
 			n.Device = vmwareInterface(c.attr("value"))
@@ -159,6 +185,11 @@ func (o *ovf) settings(h *element) {
 		switch group, _, _ := strings.Cut(key, "."); {
 		case key == "firmware":
 			o.Firmware = oneOf(value, "efi")
+		case oneOf(key, "bios.hddOrder"):
+			o.vmwareBootOrder(value, func(disk int) string {
+				p := o.places[disk]
+				return fmt.Sprintf("%s%d:%d", p.vmware, p.number, p.unit)
+			})
 		case key == "bootOptions.efiSecureBootEnabled" && oneOf(value, "true"):
 			o.SecureBoot = true
 		case key == "nestedHVEnabled" && oneOf(value, "true"):

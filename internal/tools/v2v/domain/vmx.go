@@ -75,12 +75,7 @@ func (d *Domain) readVMX(text []byte) error {
 			d.vmxDisk(s, name)
 		}
 	}
-	for name := range strings.SplitSeq(short(s.get("bios.hddOrder")), ",") {
-		if i := slices.IndexFunc(d.Disks, func(k Disk) bool { return oneOf(k.Name, strings.TrimSpace(name)) }); i >= 0 {
-			d.Disks[i].Boots = true
-			break
-		}
-	}
+	d.vmwareBootOrder(s.get("bios.hddOrder"), func(disk int) string { return d.Disks[disk].Name })
 	d.bootFirst()
 	for _, name := range devices(s, "ethernet") {
 		d.vmxNet(s, name)
@@ -99,6 +94,18 @@ func (d *Domain) readVMX(text []byte) error {
 	s.skip(vmxSilent...)
 	d.restOf(s)
 	return nil
+}
+
+// vmwareBootOrder marks the first existing disk of a list such as "sata0:0,scsi1:0" as the boot disk.
+func (d *Domain) vmwareBootOrder(list string, address func(disk int) string) {
+	for name := range strings.SplitSeq(short(list), ",") {
+		for i := range d.Disks {
+			if oneOf(address(i), strings.TrimSpace(name)) {
+				d.Disks[i].Boots = true
+				return
+			}
+		}
+	}
 }
 
 // vmxHabits tells of settings that the guest notices.
