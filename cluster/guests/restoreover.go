@@ -71,6 +71,7 @@ func planOver(p *Plan, a pact.Assignment) error {
 	notes, err := p.Found.Fits(a.Spec)
 	lost := fmt.Sprintf("everything that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
 	p.GivenUp = append([]string{lost}, notes...)
+	p.Warnings = append(p.Warnings, p.Found.DeviceWarnings(a.Spec)...)
 	switch {
 	case a.Suspended.Stands() && p.Memory:
 		p.GivenUp = append(p.GivenUp, "its saved memory is also lost")

@@ -1,0 +1,39 @@
+package restores
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+)
+
+// DeviceWarnings says how to get back the firmware and devices of the point. Its system may have no boot loader or drivers for today's.
+func (f Found) DeviceWarnings(now pact.Spec) []string {
+	if f.Description == nil {
+		return nil
+	}
+	then := f.Description.Spec
+	var flags []string
+	if then.Firmware != now.Firmware && then.Firmware != "" && now.Firmware != "" {
+		flags = append(flags, "--firmware "+plain.Shell(then.Firmware))
+	}
+	if then.BootsFrom() != now.BootsFrom() {
+		flags = append(flags, fmt.Sprint("--boot-disk ", then.BootsFrom()))
+	}
+	for i := range min(len(then.Disks), len(now.Disks)) {
+		if bus := cmp.Or(then.Disks[i].Bus, pact.BusVirtio); bus != cmp.Or(now.Disks[i].Bus, pact.BusVirtio) {
+			flags = append(flags, fmt.Sprintf("--disk-bus %d=%s", i, plain.Shell(string(bus))))
+		}
+	}
+	for i := range min(len(then.Nets), len(now.Nets)) {
+		if model := then.Nets[i].Model; model.Short() != now.Nets[i].Model.Short() {
+			flags = append(flags, fmt.Sprintf("--net-model %d=%s", i, plain.Shell(string(cmp.Or(model, pact.NICVirtio)))))
+		}
+	}
+	if flags == nil {
+		return nil
+	}
+	return []string{"the guest's hardware has changed since then. If it does not boot or has no network, run `pollux guest set` with " + strings.Join(flags, " ")}
+}
