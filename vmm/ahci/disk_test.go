@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/pollux-ha/pollux/vmm/diskio"
@@ -242,6 +243,38 @@ func TestWriteInFlightAtATakeover(t *testing.T) {
 		g.TakeOver()
 		if _, status := d.finish(); status != 0x50 || !bytes.Equal(other.Data()[2048:2560], data) {
 			t.Errorf("command %#x ends with %#x, or is not on the other disk", frame[2], status)
+		}
+	}
+}
+
+// The replica's disk has only the reported pieces when the takeover comes.
+func TestTakeoverBetweenPiecesOfQueuedWrites(t *testing.T) {
+	const commands, size = 3, pieceBytes + 512
+	data := diskiotest.Pattern(99, commands*size)
+	for landed := range 2 * commands {
+		first, other := patterned(), patterned()
+		d, g := withDisk(t, 4<<20, diskio.Config{File: first}, other)
+		var begun atomic.Int64
+		first.Before(func(string) error {
+			if begun.Add(1) > int64(landed) {
+				<-t.Context().Done()
+			}
+			return nil
+		})
+		d.Put(dataAt, data)
+		for tag := range uint64(commands) {
+			d.issue(tag, taskFile(0x61, tag*size/512, uint16(tag<<3), size/512), dataAt+tag*size, size)
+		}
+		qtest.Await(t, "the pieces", func() (reported bool) {
+			g.Do(func() { reported = len(g.Writes) == landed })
+			return reported
+		})
+		for _, w := range g.Writes {
+			other.WriteAt(w.Data, w.Offset)
+		}
+		g.TakeOver()
+		if _, status := d.finish(); status != 0x50 || !bytes.HasPrefix(other.Data(), data) {
+			t.Errorf("after %d pieces: status %#x, or the data differs", landed, status)
 		}
 	}
 }

@@ -171,8 +171,10 @@ func TestHelperIsReplaced(t *testing.T) {
 		}
 	}
 	must(0, helper.process.Kill())
-	for helper.process.Signal(unix.Signal(0)) == nil {
-		time.Sleep(time.Millisecond)
+	for began := time.Now(); helper.process.Signal(unix.Signal(0)) == nil; time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("timed out: the helper does not exit")
+		}
 	}
 	if _, err := f.ReadAt(make([]byte, 1), 0); !errors.Is(err, ErrUnavailable) || errors.Is(err, io.EOF) {
 		t.Errorf("a read without the helper: %v", err)

@@ -108,6 +108,8 @@ func (s *scene) run(line string) {
 			if !there || f[1] != string(a.Severity) {
 				s.there[id] = alarms.Alarm{ID: id, Severity: alarms.Severity(f[1]), Since: origin.Add(s.now)}
 			}
+		case "reduced":
+			s.there[id] = alarms.Alarm{ID: id, Code: alarms.RetentionReduced, Severity: alarms.Careful, Since: origin.Add(s.now)}
 		case "gone":
 			delete(s.there, id)
 		case "ack":
