@@ -111,7 +111,8 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	})
 	is("copy", func(g *console.Guest) bool {
 		s := g.Spec
-		return s.Hosts[0] == "b" && s.CPUs == 1 && len(s.Disks) == 3 && s.Disks[0].SizeBytes == 2<<20 && s.Nets[0].Network() == "dmz/20" && s.Nets[1].Bridge == "lan" && g.Objective.UnprotectedMaxSeconds == 600
+		return s.Hosts[0] == "b" && s.CPUs == 1 && len(s.Disks) == 3 && s.Disks[0].SizeBytes == 2<<20 && s.Nets[0].Network() == "dmz/20" && s.Nets[1].Bridge == "lan" &&
+			s.Nets[0].Model == pact.NICE1000 && s.Nets[1].Model == pact.NICE1000 && g.Objective.UnprotectedMaxSeconds == 600
 	})
 	is("template", func(g *console.Guest) bool { return len(g.Snapshots) == 1 })
 

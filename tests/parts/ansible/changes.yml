@@ -6,7 +6,7 @@
       pollux.cluster.guest: {name: g, state: started, memory: 2M, on_panic: keep, start_after: [template]}
     - name: A copy with other devices
       pollux.cluster.guest:
-        {name: copy, clone: template, hosts: [b, a], cpus: 1, disks: [{size: 2M}, {size: 4K}, {size: 8K}], networks: [{bridge: dmz, vlan: 20}], unprotected_max: 600}
+        {name: copy, clone: template, hosts: [b, a], cpus: 1, disks: [{size: 2M}, {size: 4K}, {size: 8K}], networks: [{bridge: dmz, vlan: 20, model: e1000}], unprotected_max: 600}
     - name: A snapshot
       pollux.cluster.snapshot: {guest: template, name: before, keep: 3600}
     - name: The guest leaves its host

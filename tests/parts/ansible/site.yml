@@ -10,7 +10,7 @@
         memory: 2048k
         cpus: 2
         disks: [{size: 1MiB, serial: first}, {size: 4096B, bus: virtio}]
-        networks: [{bridge: lan, mac: 52-54-00-AB-CD-EF}, {bridge: lan}]
+        networks: [{bridge: lan, mac: 52-54-00-AB-CD-EF}, {bridge: lan, model: e1000}]
         cdrom: none
         clock: utc
         on_panic: restart

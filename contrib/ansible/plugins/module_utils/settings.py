@@ -69,6 +69,9 @@ def settings_of(guest):
     disks = devices("disks", "disks")
     for disk, bus in zip(disks, waits.get("disk_buses", [])):
         disk["bus"] = bus or disk.get("bus")
+    cards = devices("nets", "cards")
+    for change in waits.get("nics", []):
+        cards[change["card"]].update(change)
     cpu, drive, will = spec.get("cpu", {}), spec.get("cdrom", {}), dict(spec, **waits)
     return dict(
         {key: spec.get(key, "") for key in FIXED},
@@ -76,7 +79,7 @@ def settings_of(guest):
         memory=to_size(will["memory_bytes"]), cpus=will["cpus"],
         cpu=cpu.get("policy") or "pair", os="windows" if cpu.get("hyperv") else "linux",
         disks=[dict(size=to_size(d["size_bytes"]), bus=d.get("bus") or "virtio", serial=d.get("serial", "")) for d in disks],
-        networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0), mac=n["mac"].lower(), mtu=n.get("mtu", 1500)) for n in devices("nets", "cards")],
+        networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0), mac=n["mac"].lower(), mtu=n.get("mtu", 1500), model=n.get("model") or "virtio") for n in cards],
         cdrom=drive.get("medium", "none") if drive.get("drive") else None,
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
         secure_boot=will.get("trust", {}).get("secure_boot", False), tpm=will.get("trust", {}).get("tpm", False),
@@ -110,7 +113,7 @@ def disk_spec(disk):
 
 def card_spec(card):
     mac = card.get("mac") or "02:" + ":".join(f"{b:02x}" for b in secrets.token_bytes(5))
-    return given(dict(bridge=card["bridge"], vlan=card.get("vlan") or None, mac=mac, mtu=card.get("mtu")))
+    return given(dict(bridge=card["bridge"], vlan=card.get("vlan") or None, mac=mac, mtu=card.get("mtu"), model=None if card.get("model") == "virtio" else card.get("model")))
 
 
 def medium(settings):
@@ -149,6 +152,7 @@ def hardware(guest, has, after):
         disk_bytes=[to_bytes(n["size"]) if n["size"] != o["size"] else 0 for o, n in disks],
         disk_buses=[n["bus"] if n["bus"] != o["bus"] else "" for o, n in disks],
         cards=[dict(card=i, **changed) for i, (o, n) in enumerate(cards) if (changed := {k: n[k] for k in ("bridge", "vlan") if n[k] != o[k]})],
+        nics=[dict(card=i, model=n["model"]) for i, (o, n) in enumerate(cards) if n["model"] != o["model"]],
         add_disks=[disk_spec(d) for d in after["disks"][len(disks):]],
         add_cards=[card_spec(n) for n in after["networks"][len(cards):]],
     )

@@ -43,6 +43,7 @@ options:
     suboptions:
       bridge: {description: The network., type: str, required: true}
       vlan: {description: "Its VLAN ID, 1 to 4094; 0 for none.", type: int}
+      model: {description: The NIC model. A change waits until the guest stops., type: str, choices: [virtio, e1000]}
       mac: {description: "Its address, in quotes; without it one is drawn. It can't be changed.", type: str}
       mtu: {description: The largest packet. It can't be changed., type: int}
   cdrom: {description: "The image in its first drive, a file on all its hosts; or C(none).", type: str}
@@ -180,7 +181,7 @@ def main():
         firmware=dict(text, choices=["uefi", "bios"]), kernel=text, initrd=text, cmdline=dict(text, no_log=True),
         memory=text, cpus=number, cpu=text, os=dict(text, choices=["linux", "windows"]),
         disks=dict(type="list", elements="dict", options=dict(size=dict(text, required=True), bus=dict(text, choices=["virtio", "sata", "nvme"]), serial=text)),
-        networks=dict(type="list", elements="dict", options=dict(bridge=dict(text, required=True), vlan=number, mac=text, mtu=number)),
+        networks=dict(type="list", elements="dict", options=dict(bridge=dict(text, required=True), vlan=number, model=dict(text, choices=["virtio", "e1000"]), mac=text, mtu=number)),
         cdrom=text, clock=dict(text, choices=["utc", "localtime"]), screen=switch, secure_boot=switch, tpm=switch,
         on_panic=dict(text, choices=["restart", "stop", "keep"]), stop_timeout=number, start_after=names, unprotected_max=number, tags=names, note=text,
         on_poweroff=dict(text, choices=["stop", "restart"]), restart_delay=number,
