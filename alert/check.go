@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // What a webhook can be sent.
@@ -107,34 +108,34 @@ func (r *Receiver) Complete() {
 // Check says why there can't be such a receiver.
 func (r *Receiver) Check() error {
 	if err := names.User(r.Name); err != nil {
-		return errors.New(strings.Replace(err.Error(), "a user's name", "a receiver's name", 1))
+		return refusal.At("name", errors.New(strings.Replace(err.Error(), "a user's name", "a receiver's name", 1)))
 	}
 	if !slices.Contains(Kinds, r.Kind) {
 		return fmt.Errorf("unknown receiver kind %q; the kinds are %v", plain.Short(string(r.Kind), shownMax), Kinds)
 	}
 	for _, f := range []struct {
-		what, value string
-		most        int
+		field, what, value string
+		most               int
 	}{
-		{"the user", r.User, addressMax}, {"the secret", r.Secret, secretMax}, {"the privacy passphrase", r.Privacy, secretMax},
-		{"the URL", r.URL, urlMax}, {"the server", r.Server, addressMax}, {"the template", r.Template, templateMax}, {"the list of certificates", r.CA, caMax},
-		{"the certificate", r.Certificate, caMax}, {"its key", r.Key, keyMax}, {"the token's URL", r.TokenURL, urlMax}, {"the client's ID", r.ClientID, addressMax}, {"the client's secret", r.ClientSecret, secretMax}, {"the scope", r.Scope, urlMax},
+		{"user", "the user", r.User, addressMax}, {"secret", "the secret", r.Secret, secretMax}, {"privacy", "the privacy passphrase", r.Privacy, secretMax},
+		{"url", "the URL", r.URL, urlMax}, {"server", "the server", r.Server, addressMax}, {"template", "the template", r.Template, templateMax}, {"ca", "the list of certificates", r.CA, caMax},
+		{"certificate", "the certificate", r.Certificate, caMax}, {"key", "its key", r.Key, keyMax}, {"token_url", "the token's URL", r.TokenURL, urlMax}, {"client_id", "the client's ID", r.ClientID, addressMax}, {"client_secret", "the client's secret", r.ClientSecret, secretMax}, {"scope", "the scope", r.Scope, urlMax},
 	} {
 		if len(f.value) > f.most {
-			return fmt.Errorf("%s has %d bytes; the limit is %d", f.what, len(f.value), f.most)
+			return refusal.At(f.field, fmt.Errorf("%s has %d bytes; the limit is %d", f.what, len(f.value), f.most))
 		}
 		if !utf8.ValidString(f.value) || !slices.Contains([]string{r.Template, r.CA, r.Certificate, r.Key}, f.value) && plain.Text(f.value) != f.value {
-			return fmt.Errorf("%s has unprintable characters, or is not UTF-8", f.what)
+			return refusal.At(f.field, fmt.Errorf("%s has unprintable characters, or is not UTF-8", f.what))
 		}
 	}
 	if r.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CA)) {
-		return errors.New("the certificate file contains no PEM certificate")
+		return refusal.At("ca", errors.New("the certificate file contains no PEM certificate"))
 	}
 	if r.Heads && r.Kind != Email && r.Kind != Syslog {
 		return errors.New("log heads can only be sent by mail or syslog")
 	}
 	if (r.Certificate == "") != (r.Key == "") {
-		return errors.New("a client certificate and its key must be set together")
+		return refusal.At("key", errors.New("a client certificate and its key must be set together"))
 	}
 	return errors.Join(r.checkWay(), r.checkWishes())
 }
@@ -146,21 +147,21 @@ func (r *Receiver) CheckNew() error {
 	}
 	if u, err := url.Parse(r.URL); err == nil && u.Scheme == "http" && !IsOwn(u.Hostname()) {
 		if _, login := u.User.Password(); login || r.Secret != "" {
-			return errors.New("a secret requires an encrypted connection: use a URL that begins with https://, or omit the secret")
+			return refusal.At("url", errors.New("a secret requires an encrypted connection: use a URL that begins with https://, or omit the secret"))
 		}
 	}
 	if r.Certificate == "" {
 		return nil
 	}
 	if (r.Kind == Syslog || r.Kind == Collector && !r.HasURL()) && r.Security != TLS || r.Kind == Email && r.Security == Plain || r.Kind == SNMP {
-		return errors.New("a client certificate requires TLS")
+		return refusal.At("certificate", errors.New("a client certificate requires TLS"))
 	}
 	pair, err := tls.X509KeyPair([]byte(r.Certificate), []byte(r.Key))
 	if err != nil {
-		return fmt.Errorf("the client certificate or its key can't be used: %w", err)
+		return refusal.At("key", fmt.Errorf("the client certificate or its key can't be used: %w", err))
 	}
 	if end := pair.Leaf.NotAfter; time.Now().After(end) {
-		return fmt.Errorf("the client certificate expired on %s", end.Format(time.DateOnly))
+		return refusal.At("certificate", fmt.Errorf("the client certificate expired on %s", end.Format(time.DateOnly)))
 	}
 	return nil
 }
@@ -177,15 +178,15 @@ func (r *Receiver) checkWay() error {
 		return r.checkEmail()
 	case Webhook:
 		if !slices.Contains(Formats, r.Format) {
-			return fmt.Errorf("unknown format %q; the formats are %v", plain.Short(r.Format, shownMax), Formats)
+			return refusal.At("format", fmt.Errorf("unknown format %q; the formats are %v", plain.Short(r.Format, shownMax), Formats))
 		}
 		if (r.Template != "") != (r.Format == Template) {
-			return fmt.Errorf("a template must be used with the format %q, and only with it", Template)
+			return refusal.At("template", fmt.Errorf("a template must be used with the format %q, and only with it", Template))
 		}
 		return checkURL(r.URL)
 	case Heartbeat:
 		if every := r.Every(); every < everyLeast || every > everyMost {
-			return fmt.Errorf("the heartbeat interval must be between %v and %v, not %v", everyLeast, everyMost, every)
+			return refusal.At("every_seconds", fmt.Errorf("the heartbeat interval must be between %v and %v, not %v", everyLeast, everyMost, every))
 		}
 		return checkURL(r.URL)
 	case Collector:
@@ -207,12 +208,16 @@ func (r *Receiver) checkEmail() error {
 		return err
 	}
 	if len(r.To) == 0 || len(r.To) > addressesMax {
-		return fmt.Errorf("a mail goes to 1 to %d addresses, not to %d", addressesMax, len(r.To))
+		return refusal.At("to", fmt.Errorf("a mail goes to 1 to %d addresses, not to %d", addressesMax, len(r.To)))
 	}
 	for _, a := range append([]string{r.From}, r.To...) {
+		field := "from"
+		if slices.Contains(r.To, a) {
+			field = "to"
+		}
 		parsed, err := mail.ParseAddress(a)
 		if err != nil || parsed.Address != a || len(a) > addressMax || plain.Text(a) != a {
-			return fmt.Errorf("%q is not a valid mail address; specify one like ann@hospital.example", plain.Short(a, shownMax))
+			return refusal.At(field, fmt.Errorf("%q is not a valid mail address; specify one like ann@hospital.example", plain.Short(a, shownMax)))
 		}
 	}
 	if r.TokenURL != "" || r.ClientID != "" || r.ClientSecret != "" {
@@ -220,20 +225,20 @@ func (r *Receiver) checkEmail() error {
 			return err
 		}
 	} else if (r.User == "") != (r.Secret == "") {
-		return errors.New("the mail server's user and password must be set together")
+		return refusal.At("secret", errors.New("the mail server's user and password must be set together"))
 	}
 	if r.User != "" && r.Security == Plain {
-		return errors.New("a password requires an encrypted connection: use STARTTLS or TLS")
+		return refusal.At("secret", errors.New("a password requires an encrypted connection: use STARTTLS or TLS"))
 	}
 	return checkServer(r.Server)
 }
 
 func (r *Receiver) checkToken() error {
 	if u, err := url.Parse(r.TokenURL); err != nil || u.Scheme != "https" || u.Hostname() == "" {
-		return fmt.Errorf("the token's URL must begin with https:// and a host: %q", plain.Short(r.TokenURL, shownMax))
+		return refusal.At("token_url", fmt.Errorf("the token's URL must begin with https:// and a host: %q", plain.Short(r.TokenURL, shownMax)))
 	}
 	if r.User == "" || r.ClientID == "" || r.ClientSecret == "" || r.Secret != "" {
-		return errors.New("a token needs a user (the mailbox), a client's ID and the client's secret, and no password")
+		return refusal.At("token_url", errors.New("a token needs a user (the mailbox), a client's ID and the client's secret, and no password"))
 	}
 	return nil
 }
@@ -246,10 +251,10 @@ func (r *Receiver) checkSNMP() error {
 		return err
 	}
 	if r.User == "" || len(r.User) > 32 {
-		return errors.New("an SNMPv3 user has a name of 1 to 32 bytes")
+		return refusal.At("user", errors.New("an SNMPv3 user has a name of 1 to 32 bytes"))
 	}
 	if len(r.Secret) < snmpLeast || r.Encryption != Plain && len(r.Privacy) < snmpLeast {
-		return fmt.Errorf("an SNMPv3 passphrase has at least %d characters", snmpLeast)
+		return refusal.At("secret", fmt.Errorf("an SNMPv3 passphrase has at least %d characters", snmpLeast))
 	}
 	return nil
 }
@@ -261,18 +266,18 @@ func (r *Receiver) checkWishes() error {
 		}
 	}
 	if len(r.Severities) > 2 || len(r.Guests) > guestsMax || len(r.Hours) > hoursMax {
-		return fmt.Errorf("a receiver has at most 2 severities, %d guests and %d time ranges", guestsMax, hoursMax)
+		return refusal.At("hours", fmt.Errorf("a receiver has at most 2 severities, %d guests and %d time ranges", guestsMax, hoursMax))
 	}
 	for _, g := range r.Guests {
 		if err := names.Guest(g); err != nil {
-			return err
+			return refusal.At("guests", err)
 		}
 	}
 	if after := time.Duration(r.AfterSeconds) * time.Second; after < 0 || after > afterMax {
-		return fmt.Errorf("the escalation delay must be between 0 and %v, not %v", afterMax, after)
+		return refusal.At("after_seconds", fmt.Errorf("the escalation delay must be between 0 and %v, not %v", afterMax, after))
 	}
 	if remind := time.Duration(r.RemindSeconds) * time.Second; remind > 0 && (remind < remindLeast || remind > afterMax) {
-		return fmt.Errorf("the reminder interval must be between %v and %v, not %v", remindLeast, afterMax, remind)
+		return refusal.At("remind_seconds", fmt.Errorf("the reminder interval must be between %v and %v, not %v", remindLeast, afterMax, remind))
 	}
 	_, err := r.Schedule()
 	return err
@@ -289,7 +294,7 @@ func checkServer(server string) error {
 	host, port, err := net.SplitHostPort(server)
 	n, perr := strconv.ParseUint(port, 10, 16)
 	if err != nil || perr != nil || n == 0 || host == "" || strings.ContainsAny(host, " /@") {
-		return fmt.Errorf("%q is not a server address; specify HOST:PORT", plain.Short(server, shownMax))
+		return refusal.At("server", fmt.Errorf("%q is not a server address; specify HOST:PORT", plain.Short(server, shownMax)))
 	}
 	return nil
 }
@@ -297,7 +302,7 @@ func checkServer(server string) error {
 func checkURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" {
-		return fmt.Errorf("a URL must begin with https:// or http:// and a host: %q", plain.Short(shownURL(text), shownMax))
+		return refusal.At("url", fmt.Errorf("a URL must begin with https:// or http:// and a host: %q", plain.Short(shownURL(text), shownMax)))
 	}
 	return nil
 }

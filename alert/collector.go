@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // What a collector can be sent, beside JSON.
@@ -23,17 +24,17 @@ var CollectorFormats = []string{JSON, ATNA, FHIR}
 func (r *Receiver) checkCollector() error {
 	switch {
 	case !slices.Contains(CollectorFormats, r.Format):
-		return fmt.Errorf("unknown collector format %q; the formats are %v", plain.Short(r.Format, shownMax), CollectorFormats)
+		return refusal.At("format", fmt.Errorf("unknown collector format %q; the formats are %v", plain.Short(r.Format, shownMax), CollectorFormats))
 	case len(r.Severities)+len(r.Guests)+len(r.Hours) > 0 || r.AfterSeconds != 0 || r.RemindSeconds != 0:
 		return errors.New("a collector gets all events, at all times: it has no severities, guests, hours or reminders")
 	case r.HasURL() && r.Server != "", !r.HasURL() && (r.URL != "" || r.Secret != ""):
-		return fmt.Errorf("events are sent to a server in the formats %s and %s, or to a URL with an optional secret in the format %s", JSON, ATNA, FHIR)
+		return refusal.At("server", fmt.Errorf("events are sent to a server in the formats %s and %s, or to a URL with an optional secret in the format %s", JSON, ATNA, FHIR))
 	case r.HasURL():
 		if err := checkURL(r.URL); err != nil {
 			return err
 		}
 		if u, _ := url.Parse(r.URL); u.Scheme != "https" && !IsOwn(u.Hostname()) {
-			return errors.New("sending events requires TLS: use a URL that begins with https://")
+			return refusal.At("url", errors.New("sending events requires TLS: use a URL that begins with https://"))
 		}
 		return nil
 	}
@@ -41,7 +42,7 @@ func (r *Receiver) checkCollector() error {
 		return err
 	}
 	if host, _, _ := net.SplitHostPort(r.Server); r.Security != TLS && (r.Security != TCP || !IsOwn(host)) {
-		return fmt.Errorf("events are sent over %s, or over %s to a local relay, not over %q to %s", TLS, TCP, plain.Short(r.Security, shownMax), plain.Short(host, shownMax))
+		return refusal.At("security", fmt.Errorf("events are sent over %s, or over %s to a local relay, not over %q to %s", TLS, TCP, plain.Short(r.Security, shownMax), plain.Short(host, shownMax)))
 	}
 	return nil
 }

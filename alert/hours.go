@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/schedule"
 )
 
@@ -27,13 +28,13 @@ const hoursForm = `specify days and times like "mon-fri 08:00-18:00", "sat,sun 1
 func (r *Settings) Schedule() (Schedule, error) {
 	zone, err := schedule.Zone(r.Zone)
 	if err != nil {
-		return Schedule{zone: time.UTC}, err
+		return Schedule{zone: time.UTC}, refusal.At("zone", err)
 	}
 	s := Schedule{zone: zone}
 	for _, text := range r.Hours {
 		one, err := parseSpan(text)
 		if err != nil {
-			return s, fmt.Errorf("the hours %q: %w; %s", plain.Short(text, shownMax), err, hoursForm)
+			return s, refusal.At("hours", fmt.Errorf("the hours %q: %w; %s", plain.Short(text, shownMax), err, hoursForm))
 		}
 		s.spans = append(s.spans, one)
 	}

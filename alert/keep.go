@@ -1,6 +1,10 @@
 package alert
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/pollux-ha/pollux/internal/base/refusal"
+)
 
 // Keep takes over those secrets of the receiver in whose place r comes that are not given anew. Where they would go to somebody else, or on a way
 // that is protected otherwise, they have to be given: whoever changes that may not know them, and must not come by them.
@@ -18,7 +22,7 @@ func (r *Receiver) Keep(old Receiver) error {
 			return nil
 		}
 		if moved {
-			return errors.New("the list of certificates has changed: specify the URL again")
+			return refusal.At("url", errors.New("the list of certificates has changed: specify the URL again"))
 		}
 		r.URL = old.URL
 	}
@@ -27,7 +31,7 @@ func (r *Receiver) Keep(old Receiver) error {
 	}
 	if r.ClientID != "" {
 		if r.ClientSecret == "" && moved {
-			return errors.New("the server, its user or its encryption has changed: specify the client's secret again")
+			return refusal.At("client_secret", errors.New("the server, its user or its encryption has changed: specify the client's secret again"))
 		}
 		if r.ClientSecret == "" {
 			r.ClientSecret = old.ClientSecret
@@ -41,7 +45,7 @@ func (r *Receiver) Keep(old Receiver) error {
 		}
 	case old.Secret == "" || r.Kind == Email && r.User == "" || r.Kind == Collector: // none is needed
 	case moved:
-		return errors.New("the server, its user or its encryption has changed: specify the password again")
+		return refusal.At("secret", errors.New("the server, its user or its encryption has changed: specify the password again"))
 	default:
 		r.Secret = old.Secret
 		if r.Privacy == "" {

@@ -13,6 +13,8 @@ import (
 // guest's Assignment until it has stopped.
 type SetHardwareRequest struct {
 	pact.Hardware
+	// Revision is the Guest.HardwareRevision that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }

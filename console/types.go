@@ -26,6 +26,7 @@ const (
 	CodeUnknown           Code = "outcome_unknown"    // nobody can say yet whether the change was committed
 	CodeNeedsConfirmation Code = "needs_confirmation" // dangerous, and not confirmed by the guest's name
 	CodeRefused           Code = "refused"            // the state does not allow it; the message says why
+	CodeOutdated          Code = "outdated"           // the request's revision is no longer current
 	CodeUnauthorized      Code = "unauthorized"       // the token is missing, or not good
 	CodeForbidden         Code = "forbidden"          // the user's role does not reach that far
 	CodeTooMany           Code = "too_many_requests"  // later again; the header Retry-After says when
@@ -40,7 +41,7 @@ func (c Code) HTTPStatus() int {
 		return http.StatusBadRequest
 	case CodeNoSuchGuest:
 		return http.StatusNotFound
-	case CodeExists, CodeRefused, CodeUnprotected:
+	case CodeExists, CodeRefused, CodeUnprotected, CodeOutdated:
 		return http.StatusConflict
 	case CodeNeedsConfirmation:
 		return http.StatusPreconditionRequired
@@ -62,6 +63,8 @@ func (c Code) HTTPStatus() int {
 type Error struct {
 	Code    Code   `json:"code"`
 	Message string `json:"message"` // what happened and what to do about it, for people
+	// Field is the JSON key of the request or of the guest's spec that it concerns, such as "nets.0.vlan"; of several, the first.
+	Field string `json:"field,omitempty"`
 	// RetryAfter is for how long to wait, with CodeTooMany.
 	RetryAfter time.Duration `json:"-"`
 }
@@ -185,6 +188,8 @@ type Guest struct {
 	Forced     string          `json:"forced,omitempty"`
 	Spec       pact.Spec       `json:"spec"`
 	Assignment pact.Assignment `json:"assignment"`
+	// HardwareRevision is for SetHardwareRequest.Revision.
+	HardwareRevision string `json:"hardware_revision,omitempty"`
 	// Tags and Note are what people have written on it. The tags are sorted, and the note may have several lines.
 	Tags []string `json:"tags,omitempty"`
 	Note string   `json:"note,omitempty"`

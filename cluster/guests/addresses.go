@@ -19,7 +19,7 @@ func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment) 
 		for i, n := range nets {
 			for _, o := range slices.Concat(a.Spec.Nets, a.Next().Nets) {
 				if strings.EqualFold(n.MAC, o.MAC) && n.Bridge == o.Bridge {
-					return fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge)
+					return refusal.At(pact.NetField(i, "mac"), fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge))
 				}
 			}
 		}

@@ -27,7 +27,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	}
 	for i, bus := range h.DiskBuses {
 		if err := bus.CheckDisk(); err != nil {
-			return with, nil, fmt.Errorf("%w: disk %d: %w", refusal.ErrRefused, i, err)
+			return with, nil, refusal.At(pact.DiskField(i, "bus"), fmt.Errorf("%w: disk %d: %w", refusal.ErrRefused, i, err))
 		}
 	}
 	if err := r.p.Node.CheckCommand(pact.Command{Hardware: h}); err != nil {
@@ -35,9 +35,9 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	}
 	with, refused := a.With(h)
 	if refused != "" {
-		return with, nil, fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
+		return with, nil, refusal.At(refusedSize(a, h), fmt.Errorf("%w: %s", refusal.ErrRefused, refused))
 	}
-	next := with.Next()
+	next := with.Numbered()
 	if err = errors.Join(with.Spec.Validate(), r.checkBridges(with.Spec)); err == nil {
 		err = errors.Join(next.Validate(), r.checkBridges(next))
 	}
@@ -45,7 +45,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 		return with, nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	atOnce, later := a, a
-	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Next(), next)
+	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Numbered(), next)
 	for _, nets := range [][]pact.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
 		if err := checkAddresses(guest, nets, r.p.Node.Guests()); err != nil {
 			return with, nil, err
@@ -79,7 +79,21 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			warnings = append(warnings, fmt.Sprintf("disk %d is a SATA disk, so the guest sees its new size only after a reboot", i))
 		}
 	}
+	if len(h.DropCards) > 0 {
+		warnings = append(warnings, "the remaining NICs keep their MAC addresses and networks, but those that the guest was created with move up one PCI slot: "+
+			"Linux may rename them (enp0s2 becomes enp0s1), and Windows may treat them as new")
+	}
 	return with, warnings, err
+}
+
+// refusedSize is the field of the first disk that cannot have its new size, if there is one.
+func refusedSize(a pact.Assignment, h pact.Hardware) string {
+	for i := range min(len(h.DiskBytes), len(a.Spec.Disks)) {
+		if _, refused := a.With(pact.Hardware{DiskBytes: h.DiskBytes[:i+1]}); refused != "" {
+			return pact.DiskField(i, "size_bytes")
+		}
+	}
+	return ""
 }
 
 // more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that
@@ -111,7 +125,7 @@ func more(before, s pact.Spec) pact.Spec {
 
 // SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts, and it waits a while
 // for disks and cards to come or go. The rest waits until it has stopped.
-func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, operator string) (warnings []string, err error) {
+func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, revision, operator string) (warnings []string, err error) {
 	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
@@ -120,6 +134,12 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err != nil {
 		return nil, err
 	}
+	if was.Outdated(revision) {
+		return nil, refusal.ErrOutdated
+	}
+	if r.p.Node.CheckLevel(5) != nil {
+		revision = "" // until level 5 only this member checks it
+	}
 	detail := map[string]any{"hardware": hardware(with.Spec, h), "before": hardware(was.Spec, h)}
 	if !with.Waiting.IsZero() || !was.Waiting.IsZero() {
 		detail["waiting"] = with.Waiting
@@ -127,7 +147,10 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", detail); err != nil {
 		return nil, err
 	}
-	if _, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
+	if v, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Revision: revision, Operator: operator}); err != nil {
+		if errors.Is(err, refusal.ErrRefused) && v.Assignment.Outdated(revision) {
+			return nil, refusal.ErrOutdated
+		}
 		return nil, err
 	}
 	if h.Devices() {
@@ -147,7 +170,7 @@ func hardware(s pact.Spec, change pact.Hardware) map[string]any {
 		sizes[i] = d.SizeBytes
 	}
 	all := map[string]any{"memory_bytes": s.MemoryBytes, "cpus": s.CPUs, "disk_bytes": sizes}
-	if len(change.Cards)+len(change.NICs)+len(change.AddCards)+len(change.RemoveCards) > 0 {
+	if len(change.Cards)+len(change.NICs)+len(change.AddCards)+len(change.RemoveCards)+len(change.DropCards) > 0 {
 		all["network_cards"] = s.Nets
 	}
 	if len(change.DiskBuses)+len(change.PhysicalBlocks) > 0 {

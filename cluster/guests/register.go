@@ -25,25 +25,25 @@ func NewRegister(p Parts) *Register { return &Register{p} }
 
 // CheckCreate says why a guest can't be made.
 func (r *Register) CheckCreate(name string, spec pact.Spec) error {
-	if err := errors.Join(names.Guest(name), spec.Validate(), r.checkBridges(spec)); err != nil {
+	if err := errors.Join(refusal.At("name", names.Guest(name)), spec.Validate(), r.checkBridges(spec)); err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 	}
 	for _, h := range spec.Hosts {
 		if m, ok := r.p.Node.Member(h); !ok && !r.p.Node.Current() {
 			return fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", consensus.ErrNoQuorum, h)
 		} else if !ok {
-			return fmt.Errorf("%w: %q is not a host of this cluster: its hosts are %s", refusal.ErrRefused, h, strings.Join(r.hosts(), " and "))
+			return refusal.At("hosts", fmt.Errorf("%w: %q is not a host of this cluster: its hosts are %s", refusal.ErrRefused, h, strings.Join(r.hosts(), " and ")))
 		} else if m.Role != pki.RoleHost {
-			return fmt.Errorf("%w: %q is a witness, not a host, and runs no guests", refusal.ErrRefused, h)
+			return refusal.At("hosts", fmt.Errorf("%w: %q is a witness, not a host, and runs no guests", refusal.ErrRefused, h))
 		}
 	}
 	if _, ok := r.p.Node.Guest(name); ok {
-		return fmt.Errorf("%w: %q", refusal.ErrExists, name)
+		return refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, name))
 	}
 	if err := checkAddresses(name, spec.Nets, r.p.Node.Guests()); err != nil {
 		return err
 	}
-	return r.CheckStartAfter(name, spec.StartAfter)
+	return refusal.At("start_after", r.CheckStartAfter(name, spec.StartAfter))
 }
 
 // hosts are the names of all hosts.
@@ -69,7 +69,7 @@ func (r *Register) checkBridges(spec pact.Spec) error {
 			continue // Spec.Validate says so
 		}
 		if err := names.Interface(r.p.Config.Bridge(n.Bridge)); err != nil {
-			errs = append(errs, fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err))
+			errs = append(errs, refusal.At(pact.NetField(i, "bridge"), fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err)))
 		}
 	}
 	return errors.Join(errs...)
@@ -110,7 +110,7 @@ func (r *Register) Create(ctx context.Context, name string, spec pact.Spec, star
 	}
 	v, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.Create, Guest: name, Spec: &spec, Desired: desired, Operator: operator})
 	if errors.Is(err, refusal.ErrRefused) && v.Assignment.Guest != "" {
-		return fmt.Errorf("%w: %q", refusal.ErrExists, name)
+		return refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, name))
 	}
 	if err == nil && start {
 		r.p.startNow(ctx, name, v.Index, false)

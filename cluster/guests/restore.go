@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -192,16 +193,32 @@ func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]stri
 func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
 	o := p.Order
 	o.Kind = restores.Look
-	var why []string
+	var failures hostFailures
 	for _, host := range hosts {
 		answer := r.ask(ctx, o, host)[0]
 		if answer.err == nil {
 			p.Host, p.Found = host, answer.Found
 			return nil
 		}
-		why = append(why, answer.failure())
+		failures = append(failures, answer)
 	}
-	return refuse(errors.New(strings.Join(why, "; ")))
+	return refuse(failures)
+}
+
+// hostFailures says why each host cannot read an origin.
+type hostFailures []hostAnswer
+
+func (f hostFailures) Error() string {
+	var why []string
+	for _, a := range f {
+		why = append(why, a.failure())
+	}
+	return strings.Join(why, "; ")
+}
+
+// Is reveals only damage, so that one host's cause does not decide the API's error code.
+func (f hostFailures) Is(target error) bool {
+	return target == backups.ErrDamaged && slices.ContainsFunc(f, func(a hostAnswer) bool { return backups.IsDamage(a.err) })
 }
 
 // hostAnswer is one host's answer to an order.

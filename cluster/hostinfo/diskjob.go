@@ -31,6 +31,8 @@ type DiskJob struct {
 	Final bool   `json:"final,omitempty"`
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitempty"` // with Done: why it has failed
+	// Damaged, with Error, says that the cause is damaged data or an unreadable sector.
+	Damaged bool `json:"damaged,omitempty"`
 	// Index, with Done, is that of Raft's log on its host by then.
 	Index uint64 `json:"index,omitempty"`
 	// Lost is what a salvage could not restore. The pointer keeps DiskJob comparable.

@@ -28,6 +28,8 @@ type Hardware struct {
 	// RemoveDisks and RemoveCards are numbers, and have to be the last ones: the others keep theirs, and their names within the guest.
 	RemoveDisks []int `json:"remove_disks,omitempty"`
 	RemoveCards []int `json:"remove_cards,omitempty"`
+	// DropCards removes any NICs, after all other changes. It waits for a stop.
+	DropCards []int `json:"drop_cards,omitempty" level:"5"`
 	// AddDisks and AddCards come behind those that remain.
 	AddDisks []DiskSpec `json:"add_disks,omitempty"`
 	AddCards []NetSpec  `json:"add_cards,omitempty"`
@@ -62,7 +64,7 @@ const (
 // IsZero says that nothing is to change.
 func (h Hardware) IsZero() bool {
 	return h.MemoryBytes == 0 && h.CPUs == 0 && len(h.DiskBuses) == 0 && len(h.DiskBytes) == 0 && len(h.Cards) == 0 && len(h.RemoveDisks) == 0 && len(h.RemoveCards) == 0 &&
-		len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack &&
+		len(h.DropCards) == 0 && len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack &&
 		len(h.PhysicalBlocks) == 0 && h.Firmware == "" && h.BootDisk == nil && len(h.NICs) == 0
 }
 
@@ -108,6 +110,9 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 		s.Disks = append(s.Disks, d)
 	}
 	s.Nets = append(s.Nets, h.AddCards...)
+	if refused = s.dropCards(h.DropCards); refused != "" {
+		return was, refused
+	}
 	if err := s.check(); err != nil {
 		return was, err.Error()
 	}
@@ -117,7 +122,7 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 // cold says that it has something that a process can't get before it runs the guest.
 func (h Hardware) cold(s Spec) bool {
 	h.DiskBytes, h.Cards = nil, nil
-	return h.Devices() || !s.has(h)
+	return h.Devices() || len(h.DropCards) > 0 || !s.has(h)
 }
 
 func (s *Spec) growDisks(sizes []uint64) (refused string) {
@@ -182,6 +187,9 @@ func withoutLast[T any](all []T, numbers []int, what string) (left []T, refused 
 
 // setHardware gives a guest other hardware.
 func setHardware(a *Assignment, cmd Command) string {
+	if a.Outdated(cmd.Revision) {
+		return "the guest's hardware was changed meanwhile"
+	}
 	with, refused := a.With(cmd.Hardware)
 	if refused == "" {
 		*a = with

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // These rules belong to the state machine and never change, because all versions must apply the same commands. Code
@@ -56,7 +57,7 @@ const (
 // check covers only what the state machine itself relies on.
 func (s Spec) check() error {
 	if err := CheckHosts(s.Hosts); err != nil {
-		return err
+		return refusal.At("hosts", err)
 	}
 	if len(s.Disks) > MaxDisks || len(s.Nets) > MaxNets {
 		return fmt.Errorf("the spec has %d disks and %d network cards; at most %d and %d are possible", len(s.Disks), len(s.Nets), MaxDisks, MaxNets)
@@ -70,7 +71,7 @@ func (s Spec) check() error {
 	if len(s.Clock) > 64 {
 		return errors.New("the clock's name is longer than 64 bytes")
 	}
-	if err := errors.Join(s.CPU.check(), CheckStop(s.StopMS), checkNames(s.StartAfter), s.CDROM.check()); err != nil {
+	if err := errors.Join(s.CPU.check(), CheckStop(s.StopMS), refusal.At("start_after", checkNames(s.StartAfter)), s.CDROM.check()); err != nil {
 		return err
 	}
 	for _, n := range s.Nets {
@@ -133,67 +134,73 @@ func (s Spec) KeepsState() bool {
 // spec alone, not at any host.
 func (s Spec) Validate() error {
 	var errs []error
-	need := func(ok bool, format string, a ...any) {
+	need := func(field string, ok bool, format string, a ...any) {
 		if !ok {
-			errs = append(errs, fmt.Errorf(format, a...))
+			errs = append(errs, refusal.At(field, fmt.Errorf(format, a...)))
 		}
 	}
-	take := func(err error, format string, a ...any) {
+	take := func(field string, err error, format string, a ...any) {
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", fmt.Sprintf(format, a...), err))
+			errs = append(errs, refusal.At(field, fmt.Errorf("%s: %w", fmt.Sprintf(format, a...), err)))
 		}
 	}
 	if err := s.check(); err != nil {
 		errs = append(errs, err)
 	}
-	need(s.Kernel != "" || s.Firmware != "", "kernel is empty; give a path or \"builtin:ledger\", or firmware = \"uefi\" to boot from the guest's disk")
-	need(s.Kernel == "" || s.Firmware == "", "kernel and firmware are both given; a guest boots from one of them")
-	need(s.Firmware == "" || s.Firmware == FirmwareUEFI || s.Firmware == FirmwareBIOS, "firmware = %q: use \"uefi\" or \"bios\"", s.Firmware)
+	need("kernel", s.Kernel != "" || s.Firmware != "", "kernel is empty; give a path or \"builtin:ledger\", or firmware = \"uefi\" to boot from the guest's disk")
+	need("kernel", s.Kernel == "" || s.Firmware == "", "kernel and firmware are both given; a guest boots from one of them")
+	need("firmware", s.Firmware == "" || s.Firmware == FirmwareUEFI || s.Firmware == FirmwareBIOS, "firmware = %q: use \"uefi\" or \"bios\"", s.Firmware)
 	if s.Kernel != "" {
-		take(names.File(s.Kernel), "kernel")
+		take("kernel", names.File(s.Kernel), "kernel")
 	}
 	if s.Initrd != "" {
-		take(names.File(s.Initrd), "initrd")
+		take("initrd", names.File(s.Initrd), "initrd")
 	}
-	need(!strings.Contains(s.Cmdline, "\x00"), "cmdline has a zero byte: the guest would see no more than what stands before it")
-	need(s.Firmware != "" || !s.Screen, "a screen needs firmware = \"uefi\" or \"bios\", which switches it on; a guest that boots a kernel has its serial console")
-	need(s.Firmware == "" || s.Initrd == "" && s.Cmdline == "", "initrd and cmdline belong to a kernel; firmware reads its own from the disk")
+	need("cmdline", !strings.Contains(s.Cmdline, "\x00"), "cmdline has a zero byte: the guest would see no more than what stands before it")
+	need("screen", s.Firmware != "" || !s.Screen, "a screen needs firmware = \"uefi\" or \"bios\", which switches it on; a guest that boots a kernel has its serial console")
+	need("initrd", s.Firmware == "" || s.Initrd == "" && s.Cmdline == "", "initrd and cmdline belong to a kernel; firmware reads its own from the disk")
 	errs = append(errs, s.checkPolicies()...)
-	errs = append(errs, s.CDROM.validate()...)
-	errs = append(errs, s.Identity.check()...)
-	errs = append(errs, s.checkTrust(), s.checkBIOS(), s.checkBootDisk(), CheckOutputMode(s.Mode))
+	errs = append(errs, refusal.At("cdrom", errors.Join(s.CDROM.validate()...)))
+	errs = append(errs, refusal.At("identity", errors.Join(s.Identity.check()...)))
+	errs = append(errs, refusal.At("trust", s.checkTrust()), refusal.At("firmware", s.checkBIOS()), refusal.At("boot_disk", s.checkBootDisk()), refusal.At("mode", CheckOutputMode(s.Mode)))
 	if s.Clock != "" {
 		if err := CheckClock(s.Clock); err != nil {
-			errs = append(errs, err)
+			errs = append(errs, refusal.At("clock", err))
 		}
 	}
-	need(s.MemoryBytes >= LeastMemoryBytes && s.MemoryBytes%PageBytes == 0 && s.MemoryBytes <= MaxMemoryBytes,
+	need("memory_bytes", s.MemoryBytes >= LeastMemoryBytes && s.MemoryBytes%PageBytes == 0 && s.MemoryBytes <= MaxMemoryBytes,
 		"memory_bytes = %d: give a multiple of %d, between %d and %d", s.MemoryBytes, PageBytes, LeastMemoryBytes, uint64(MaxMemoryBytes))
-	need(s.CPUs >= 1 && s.CPUs <= MaxCPUs, "cpus = %d: between 1 and %d", s.CPUs, MaxCPUs)
+	need("cpus", s.CPUs >= 1 && s.CPUs <= MaxCPUs, "cpus = %d: between 1 and %d", s.CPUs, MaxCPUs)
 	for i, d := range s.Disks {
-		need(d.SizeBytes > 0 && d.SizeBytes%SectorBytes == 0 && d.SizeBytes <= MaxDiskBytes,
+		need(DiskField(i, "size_bytes"), d.SizeBytes > 0 && d.SizeBytes%SectorBytes == 0 && d.SizeBytes <= MaxDiskBytes,
 			"disk %d: size_bytes = %d: give a multiple of %d, at most %d", i, d.SizeBytes, SectorBytes, uint64(MaxDiskBytes))
-		take(names.Serial(d.Serial), "disk %d: serial", i)
-		take(d.CheckBlocks(), "disk %d", i)
-		take(d.Bus.CheckDisk(), "disk %d", i)
-		need(d.Queues >= 0 && d.Queues <= MaxQueues, "disk %d: queues = %d: at most %d", i, d.Queues, MaxQueues)
+		take(DiskField(i, "serial"), names.Serial(d.Serial), "disk %d: serial", i)
+		take(DiskField(i, "logical_block"), d.CheckBlocks(), "disk %d", i)
+		take(DiskField(i, "bus"), d.Bus.CheckDisk(), "disk %d", i)
+		need(DiskField(i, "queues"), d.Queues >= 0 && d.Queues <= MaxQueues, "disk %d: queues = %d: at most %d", i, d.Queues, MaxQueues)
 	}
 	for i, n := range s.Nets {
 		if _, err := names.MAC(n.MAC); err != nil {
-			take(err, "network card %d: mac", i)
+			take(NetField(i, "mac"), err, "network card %d: mac", i)
 		} else {
-			need(macSyntax.MatchString(n.MAC), "network card %d: mac = %q: write it with colons, like 52:54:00:12:34:56", i, n.MAC)
+			need(NetField(i, "mac"), macSyntax.MatchString(n.MAC), "network card %d: mac = %q: write it with colons, like 52:54:00:12:34:56", i, n.MAC)
 		}
-		take(names.Network(n.Bridge), "network card %d: bridge", i)
-		take(n.checkModel(), "network card %d", i)
-		need(n.SlotNumber == 0 || n.Slot == 0 && s.Firmware != "", "network card %d: slot_number is only for NICs that a guest with firmware is created with", i)
-		take(CheckVLAN(n.VLAN), "network card %d", i)
-		need(n.Queues >= 0 && n.Queues <= MaxQueues, "network card %d: queues = %d: at most %d pairs", i, n.Queues, MaxQueues)
-		need(n.MTU == 0 || n.MTU >= MinMTU && n.MTU <= MaxMTU, "network card %d: mtu = %d: between %d and %d, or none for 1500", i, n.MTU, MinMTU, MaxMTU)
+		take(NetField(i, "bridge"), names.Network(n.Bridge), "network card %d: bridge", i)
+		take(NetField(i, "model"), n.checkModel(), "network card %d", i)
+		need(NetField(i, "slot_number"), n.SlotNumber == 0 || n.Slot == 0 && s.Firmware != "", "network card %d: slot_number is only for NICs that a guest with firmware is created with", i)
+		take(NetField(i, "vlan"), CheckVLAN(n.VLAN), "network card %d", i)
+		need(NetField(i, "queues"), n.Queues >= 0 && n.Queues <= MaxQueues, "network card %d: queues = %d: at most %d pairs", i, n.Queues, MaxQueues)
+		need(NetField(i, "mtu"), n.MTU == 0 || n.MTU >= MinMTU && n.MTU <= MaxMTU, "network card %d: mtu = %d: between %d and %d, or none for 1500", i, n.MTU, MinMTU, MaxMTU)
 		for j, o := range s.Nets[:i] {
-			need(n.SlotNumber == 0 || n.SlotNumber != o.SlotNumber, "network cards %d and %d have the same slot_number", j, i)
-			need(!strings.EqualFold(o.MAC, n.MAC), "network cards %d and %d have the same mac %s", j, i, n.MAC)
+			need(NetField(i, "slot_number"), n.SlotNumber == 0 || n.SlotNumber != o.SlotNumber, "network cards %d and %d have the same slot_number", j, i)
+			need(NetField(i, "mac"), !strings.EqualFold(o.MAC, n.MAC), "network cards %d and %d have the same mac %s", j, i, n.MAC)
 		}
 	}
 	return errors.Join(append(errs, s.checkPlaces())...)
 }
+
+// DiskField names a key of a disk for refusal.At.
+func DiskField(disk int, key string) string { return fmt.Sprintf("disks.%d.%s", disk, key) }
+
+// NetField names a key of a NIC for refusal.At.
+func NetField(nic int, key string) string { return fmt.Sprintf("nets.%d.%s", nic, key) }

@@ -396,6 +396,8 @@ type Command struct {
 	Restoration *Restoration `json:"restoration,omitempty" level:"3"`
 	// Hardware, with SetHardware, is what the Spec gets.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
+	// Revision, with SetHardware, is the HardwareRevision that the change is based on; empty: any.
+	Revision string `json:"revision,omitempty" level:"5"`
 	// Ready, with Plug, names the Step.
 	Ready    Ready `json:"ready,omitzero" level:"3"`
 	NoMarker bool  `json:"no_marker,omitempty"`

@@ -113,7 +113,7 @@ func (s Spec) checkPlaces() error {
 // place gives the devices that an order adds their places. The guest may have those that it has now for a while yet, so their slots are not free.
 func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 	h = h.clone()
-	taken, next := map[int]bool{}, a.Next()
+	taken, next := map[int]bool{}, a.Numbered()
 	for _, d := range slices.Concat(a.Spec.Placed(), next.Placed()) {
 		taken[d.Place().Slot] = true
 	}

@@ -36,8 +36,10 @@ var settings = map[Kind]setting{
 	SetSwitch: {2, setSwitch, func(a *Assignment, c Command) bool {
 		return !slices.ContainsFunc(a.Spec.Nets, func(n NetSpec) bool { return n.SwitchControl != c.SwitchControl })
 	}},
-	SetCDROM:    {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
-	SetHardware: {3, setHardware, func(a *Assignment, c Command) bool { return a.Next().has(c.Hardware) }},
+	SetCDROM: {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
+	SetHardware: {3, setHardware, func(a *Assignment, c Command) bool {
+		return len(c.Hardware.DropCards) > 0 || a.Numbered().has(c.Hardware) // renumbered NICs cannot be compared
+	}},
 }
 
 // scalar is a setting that replaces one field. bind returns the field, the value to store, and an error if that value is invalid.

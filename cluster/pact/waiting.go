@@ -50,12 +50,17 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 			return a, fmt.Sprintf("the guest has no NIC %d yet, or is about to lose it", c.Card)
 		}
 	}
-	before := a.Next()
+	before := a.Numbered()
+	drop := slices.DeleteFunc(slices.Clone(a.Waiting.DropCards), func(n int) bool { return slices.Contains(h.RemoveCards, n) })
+	drop, h.DropCards = sortedSet(append(drop, h.DropCards...)), nil
 	next, refused := before.with(h, a.Term)
+	if refused == "" {
+		_, refused = next.with(Hardware{DropCards: drop}, a.Term)
+	}
 	if refused != "" {
 		return a, refused
 	}
-	var w Hardware
+	w := Hardware{DropCards: drop}
 	if next.MemoryBytes != a.Spec.MemoryBytes {
 		w.MemoryBytes = next.MemoryBytes
 	}
@@ -122,7 +127,7 @@ func (a *Assignment) endWaiting() {
 func (h Hardware) clone() Hardware {
 	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
 	h.DiskBuses, h.PhysicalBlocks, h.NICs = slices.Clone(h.DiskBuses), slices.Clone(h.PhysicalBlocks), slices.Clone(h.NICs)
-	h.RemoveDisks, h.RemoveCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards)
+	h.RemoveDisks, h.RemoveCards, h.DropCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards), slices.Clone(h.DropCards)
 	h.AddDisks, h.AddCards = slices.Clone(h.AddDisks), slices.Clone(h.AddCards)
 	return h
 }
@@ -157,7 +162,7 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 	for i, d := range w.AddDisks {
 		add(true, "a new disk %d of %s", len(a.Spec.Disks)-len(w.RemoveDisks)+i, size(d.SizeBytes))
 	}
-	for _, n := range w.RemoveCards {
+	for _, n := range slices.Concat(w.DropCards, w.RemoveCards) {
 		add(true, "NIC %d is removed", n)
 	}
 	for i, n := range w.AddCards {

@@ -55,6 +55,7 @@ var exitCodes = map[console.Code]int{
 	console.CodeNeedsConfirmation: exitNeedsConfirmation,
 	console.CodeRefused:           exitRefused,
 	console.CodeExists:            exitRefused,
+	console.CodeOutdated:          exitRefused,
 	console.CodeUnavailable:       exitUnavailable,
 	console.CodeTooMany:           exitUnavailable,
 	console.CodeUnauthorized:      exitForbidden,

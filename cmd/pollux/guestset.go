@@ -90,7 +90,7 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
 	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")
 	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "detach the disk with this number, which must be the last")
-	f.IntSliceVar(&h.dropCards, "remove-net", nil, "detach the NIC with this number, which must be the last")
+	f.IntSliceVar(&h.dropCards, "remove-net", nil, "detach the NIC with this number; any but the last one waits for a stop")
 	f.BoolVar(&h.takeBack, "take-back", false, "discard (revert) pending changes before applying other flags")
 	f.BoolVar(&h.screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; --screen=false removes them")
 	f.Var(&h.clock, "clock", "hardware clock (RTC): utc or localtime")

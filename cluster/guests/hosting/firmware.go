@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/ovmf"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // missingFirmware says that this host lacks the files of a guest's firmware.
@@ -66,7 +67,7 @@ func (h *Hosts) CheckSecureBoot(ctx context.Context, guest string, s pact.Spec) 
 		return nil
 	}
 	if err := h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoSecureBoot }); err != nil {
-		return fmt.Errorf("%w. To do without Secure Boot, use --secure-boot=false", err)
+		return refusal.At("trust", fmt.Errorf("%w. To do without Secure Boot, use --secure-boot=false", err))
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ type fit struct {
 	never []string // why it can't run the guest, however little else it has to do
 	later []string // what it lacks now, and people put there: the guest starts by itself as soon as it is there
 	tight []string // why the guest may run worse there than it could
+	field string   // that the first of never concerns
 }
 
 // fits judges a host by what it has said of itself.
@@ -30,6 +31,9 @@ func (r room) fits(s pact.Spec) fit {
 		}
 	}
 	over, tight := r.over(s)
+	if f.field = r.Field; len(f.never) == 0 && len(over) > 0 {
+		f.field = "memory_bytes"
+	}
 	f.never, f.tight = append(f.never, over...), tight
 	return f
 }
@@ -84,7 +88,7 @@ func (h *Hosts) CheckFit(ctx context.Context, a pact.Assignment, start bool) (wa
 	}
 	warnings, refused := weigh(a.Spec.Hosts, fits, starts)
 	if refused != "" {
-		return nil, fmt.Errorf("%w: %s", refusal.ErrRefused, refused)
+		return nil, refusal.At(fits[max(0, slices.Index(a.Spec.Hosts, starts))].field, fmt.Errorf("%w: %s", refusal.ErrRefused, refused))
 	}
 	return append(warnings, otherZones(a.Spec, zones)...), nil
 }
@@ -104,7 +108,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 			never = append(never, "the guest's process there runs an earlier version without VLANs: upgrade it with `pollux guest renew`")
 		}
 		if len(never) > 0 {
-			return fmt.Errorf("%w: %s: %s", refusal.ErrRefused, p.Host, strings.Join(never, "; "))
+			return refusal.At(there.Field, fmt.Errorf("%w: %s: %s", refusal.ErrRefused, p.Host, strings.Join(never, "; ")))
 		}
 	}
 	return nil

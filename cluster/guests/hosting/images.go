@@ -156,7 +156,7 @@ func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s pact.Spec) e
 	if !HasBootFiles(s) {
 		return nil
 	}
-	return h.objections(ctx, guest, s, func(a imageAnswer) string { return a.Forbidden })
+	return refusal.At("kernel", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.Forbidden }))
 }
 
 // CheckFirmware says why a guest that was never started would not boot: the host that is to start it has no firmware for it. From the first boot on
@@ -168,7 +168,7 @@ func (h *Hosts) CheckFirmware(ctx context.Context, a pact.Assignment) error {
 	}
 	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
 	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // of a host that does not say, nothing is known
-		return fmt.Errorf("%w: %s would start the guest: %s", refusal.ErrRefused, host, why)
+		return refusal.At("firmware", fmt.Errorf("%w: %s would start the guest: %s", refusal.ErrRefused, host, why))
 	}
 	return nil
 }
@@ -206,10 +206,10 @@ func (h *Hosts) CheckMedium(ctx context.Context, guest string, s pact.Spec) erro
 	}
 	for _, name := range images.InDrives(s.CDROM) {
 		if err := h.p.Library.CheckISO(name); err != nil {
-			return err
+			return refusal.At("cdrom", err)
 		}
 	}
-	return h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium })
+	return refusal.At("cdrom", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium }))
 }
 
 // objections asks the hosts of a guest that answer, all at once, and returns what they have against it.

@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,6 +37,8 @@ type room struct {
 	Nets []string `json:"nets,omitempty"`
 	// Large are disks for which this host's file system has no files that are large enough. They are among Lacks, too.
 	Large []string `json:"large,omitempty"`
+	// Field is what the first of Nets and Large concerns, for refusal.At.
+	Field string `json:"field,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
 	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
@@ -117,6 +120,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		if _, err := taps.FindBridge(cfg.Bridge(n.Bridge), n); err != nil {
 			lack := fmt.Sprintf("NIC %d: %v", i, err)
 			here.Lacks, here.Nets = append(here.Lacks, lack), append(here.Nets, lack)
+			here.Field = cmp.Or(here.Field, pact.NetField(i, "bridge"))
 		}
 	}
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
@@ -150,6 +154,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 			if err := disks.Possible(cfg.StateDir, disk.SizeBytes); err != nil {
 				lack := fmt.Sprintf("disk %d: %v", number, err)
 				here.Lacks, here.Large = append(here.Lacks, lack), append(here.Large, lack)
+				here.Field = cmp.Or(here.Field, pact.DiskField(number, "size_bytes"))
 			}
 		}
 		if info, err := os.Stat(path); err == nil && ours {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -133,7 +134,7 @@ func (d *Desk) end(j *job, err error) {
 	index := d.p.Node.Applied()
 	j.set(func(t *hostinfo.DiskJob) {
 		if t.Done, t.Step, t.Index, j.ended = true, "", index, time.Now(); err != nil {
-			t.Error = err.Error()
+			t.Error, t.Damaged = err.Error(), backups.IsDamage(err)
 		}
 		j.task.End(err)
 	})

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
@@ -103,10 +101,9 @@ func (s *Sites) copies(ctx context.Context, t *site.Site, guest string) ([]site.
 }
 
 // Explain returns why a step has failed. If its copy has turned out to be damaged, it adds which copy to use instead.
-func (s *Sites) Explain(ctx context.Context, t *site.Site, step Step, why string) string {
+func (s *Sites) Explain(ctx context.Context, t *site.Site, step Step, why string, unreadable bool) string {
 	copies, _ := s.copies(ctx, t, step.Guest) // without them there is nothing to add
 	failed := site.Arrival{Folder: filepath.Base(step.From.Directory), Number: step.From.Backup}
-	unreadable := strings.Contains(why, backups.ErrDamaged.Error()) || strings.Contains(why, syscall.EIO.Error()) // a job reports only text
 	if advice := site.Fallback(copies, step.before, failed, unreadable); advice != "" {
 		return why + "; " + advice
 	}
@@ -160,11 +157,11 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 			if step.Error != "" {
 				continue
 			}
-			why := s.restore(s.p.Tasks.Context(), step)
+			why, unreadable := s.restore(s.p.Tasks.Context(), step)
 			if why == "" {
 				s.note(&t, step.Guest, "taken-over", map[string]any{"lost_since": step.Time})
 			} else {
-				why = s.Explain(s.p.Tasks.Context(), &t, step, why)
+				why = s.Explain(s.p.Tasks.Context(), &t, step, why, unreadable)
 				failure = cmp.Or(failure, fmt.Errorf("%s: %s", step.Guest, why))
 				s.note(&t, step.Guest, "not-taken-over", map[string]any{"error": why})
 			}
@@ -179,18 +176,18 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 }
 
 // restore orders a restore and waits for its end. It says why it has failed.
-func (s *Sites) restore(ctx context.Context, step Step) (why string) {
+func (s *Sites) restore(ctx context.Context, step Step) (why string, unreadable bool) {
 	if err := step.Begin(ctx); err != nil {
-		return err.Error()
+		return err.Error(), backups.IsDamage(err)
 	}
 	for throttle.Sleep(ctx, jobEvery) {
 		jobs := s.p.DiskJobs.Jobs()
 		switch i := slices.IndexFunc(jobs, func(j hostinfo.DiskJob) bool { return j.ID == step.Job }); {
 		case i < 0:
-			return "another job of the guest started before the restore's outcome was read"
+			return "another job of the guest started before the restore's outcome was read", false
 		case jobs[i].Done:
-			return jobs[i].Error
+			return jobs[i].Error, jobs[i].Damaged
 		}
 	}
-	return "the daemon has stopped"
+	return "the daemon has stopped", false
 }

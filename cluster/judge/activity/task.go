@@ -82,6 +82,7 @@ const (
 	Export        Lane = "export"
 	Dump          Lane = "dump"
 	Import        Lane = "import"
+	Upload        Lane = "upload"
 	Maintenance   Lane = "maintenance" // guests leave a host
 	Window        Lane = "window"
 	Steps         Lane = "steps" // an order for several guests
@@ -102,6 +103,7 @@ var stops = map[Lane]Stop{
 	Drill:         {"The drill is aborted. The guest is not affected", roleFor("stop-drill")},
 	Export:        {"The program that reads the disks is disconnected", roleFor("export-stop")},
 	Import:        {"The converted disks are discarded, and no guest is created", roleFor("import-image")},
+	Upload:        {"The data received so far is discarded", roleFor("upload-image")},
 	Maintenance:   {"Maintenance ends. Evacuated guests stay where they are", roleFor("maintenance")},
 	Window:        {"The maintenance is cancelled", roleFor("call maintenance off")},
 	Steps:         {"The remaining guests are skipped. Nothing is undone", roleFor("order several guests")},

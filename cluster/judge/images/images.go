@@ -58,6 +58,8 @@ func KindOf(name string) (Kind, error) {
 		return ISO, nil
 	case strings.HasSuffix(lower, ".ova"):
 		return OVA, nil
+	case strings.HasSuffix(lower, ".ovf"):
+		return "", errors.New("an OVF needs its disks: select all files together in the console, or pack them with `tar cf NAME.ova FILES`")
 	case diskName.MatchString(lower):
 		return Disk, nil
 	}
@@ -107,6 +109,9 @@ func New(name string, size int64, sum string) (Image, error) {
 func (i Image) CheckHead(head []byte) error {
 	if err := cdimage.Check(bytes.NewReader(head), int64(len(head))); err != nil && i.Kind == ISO {
 		return fmt.Errorf("%s: %w. If it is compressed, unpack it first", i.Name, err)
+	}
+	if size := isoSize(head); i.Kind == ISO && i.SizeBytes < size-isoPadding {
+		return fmt.Errorf("%s is truncated: it has %d of %d bytes. Download it again", i.Name, i.SizeBytes, size)
 	}
 	return nil
 }

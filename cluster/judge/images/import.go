@@ -18,6 +18,8 @@ type ImportOptions struct {
 	NICModel pact.NICModel `json:"nic_model,omitempty"`
 	// VirtioWin names an ISO image of the library, whose drivers are installed into Windows.
 	VirtioWin string `json:"virtio_win,omitempty"`
+	// Spec is the guest to create: that of a dry run, edited. It replaces all options but VirtioWin. Its first disks are the image's.
+	Spec *pact.Spec `json:"spec,omitempty"`
 }
 
 // ImportCommand is the hidden command that runs an ImportJob. The daemon parses no image itself.
@@ -32,6 +34,8 @@ type ImportJob struct {
 	Bridges    map[string]string `json:"bridges,omitempty"`     // of the host's configuration
 	// Target is the directory for the disks. Empty: only plan.
 	Target string `json:"target,omitempty"`
+	// Describe plans the source VM as it is, with all its NICs and without bridges.
+	Describe bool `json:"describe,omitempty"`
 	// OldCluster says that some member lacks SATA disks and e1000 NICs.
 	OldCluster bool `json:"old_cluster,omitempty"`
 	// NoFUSE tells the sandboxed importer that it cannot edit the disks.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // Kind is that of the documents. Each has the name of its guest.
@@ -69,7 +70,7 @@ func (l Labels) With(c Change) (Labels, error) {
 	tags = slices.Concat(tags, c.Add)
 	for _, tag := range slices.Concat(tags, c.Remove) {
 		if err := names.Tag(tag); err != nil {
-			return l, err
+			return l, refusal.At("tags", err)
 		}
 	}
 	gone := map[string]bool{}
@@ -83,11 +84,11 @@ func (l Labels) With(c Change) (Labels, error) {
 	}
 	switch {
 	case len(next.Tags) > TagsMax:
-		return l, fmt.Errorf("the guest would have %d tags; the limit is %d", len(next.Tags), TagsMax)
+		return l, refusal.At("tags", fmt.Errorf("the guest would have %d tags; the limit is %d", len(next.Tags), TagsMax))
 	case len(next.Note) > NoteMax:
-		return l, fmt.Errorf("the note has %d bytes; the limit is %d", len(next.Note), NoteMax)
+		return l, refusal.At("note", fmt.Errorf("the note has %d bytes; the limit is %d", len(next.Note), NoteMax))
 	case !utf8.ValidString(next.Note):
-		return l, errors.New("the note is not valid UTF-8")
+		return l, refusal.At("note", errors.New("the note is not valid UTF-8"))
 	}
 	return next, nil
 }

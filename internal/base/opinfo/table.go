@@ -131,5 +131,5 @@ var table = map[string]Info{
 	"type on the console":              {Audit{"type", "typed", "on the console of {guest}", Data | Exception}, false, ""},
 	"type on the screen":               {Audit{"use", "used", "the keyboard or the mouse of {guest}", Data | Exception}, false, ""},
 	"unschedule-snapshots":             {Audit{"remove", "removed", "the snapshot schedule of {guest}", 0}, true, ""},
-	"upload-image":                     {Audit{"upload", "uploaded", "the image[ {name}][ with SHA-256 {sha256}]", 0}, true, ""},
+	"upload-image":                     {Audit{"upload", "uploaded", "the image[ {name}][ with SHA-256 {sha256}]", 0}, true, "upload"},
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
@@ -68,9 +69,9 @@ func (s *Server) chooseCPU(spec *pact.Spec) error {
 		return console.Errorf(console.CodeInvalid, "spec.cpu.model is computed from the guest's hosts; set spec.cpu.policy")
 	}
 	if _, err := cpu.ParsePolicy(spec.CPU.Policy); err != nil {
-		return console.Errorf(console.CodeInvalid, "%v", err)
+		return invalid(refusal.At("cpu", err))
 	}
 	var err error
 	spec.CPU, err = s.d.Guests().Processors.Choose(spec.CPU, spec.Hosts)
-	return err
+	return refusal.At("cpu", err)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // envelope has the fields that requests have in common.
@@ -200,5 +201,5 @@ func invalid(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &console.Error{Code: console.CodeInvalid, Message: err.Error()}
+	return &console.Error{Code: console.CodeInvalid, Message: err.Error(), Field: refusal.Field(err)}
 }

@@ -24,7 +24,7 @@ var CreateGuest = declare(Declaration{
 }, func(c *call, q *console.CreateRequest, g *console.Guest) (action, error) {
 	objective := coverage.Objective{UnprotectedMaxSeconds: q.UnprotectedMaxSeconds}
 	if objective.UnprotectedMaxSeconds != 0 {
-		if err := invalid(objective.Check()); err != nil {
+		if err := invalid(refusal.At("unprotected_max_seconds", objective.Check())); err != nil {
 			return nil, err
 		}
 	}
@@ -85,7 +85,7 @@ var DeleteGuest = declare(Declaration{
 func (s *Server) checkNew(r *http.Request, name string, spec *pact.Spec, start bool) (a pact.Assignment, warnings []string, err error) {
 	if err := s.d.Guests().Register.CheckCreate(name, *spec); err != nil {
 		if errors.Is(err, refusal.ErrRefused) {
-			return a, nil, &console.Error{Code: console.CodeInvalid, Message: err.Error()}
+			return a, nil, invalid(err)
 		}
 		return a, nil, err
 	}

@@ -17,6 +17,10 @@ var SetHardware = declare(Declaration{
 	if q.Hardware.IsZero() {
 		return nil, console.Errorf(console.CodeInvalid, "nothing to change: set memory_bytes, cpus, disk_bytes, cards, add_disks or another field")
 	}
+	if c.before.Outdated(q.Revision) {
+		return nil, refusal.ErrOutdated
+	}
+	q.Hardware = c.before.SplitRemovals(q.Hardware)
 	var matters bool
 	if c.conflict, matters = overlap.ForHardware(c.before, q.Hardware); !matters {
 		c.conflict = overlap.Request{}
@@ -30,7 +34,7 @@ var SetHardware = declare(Declaration{
 		}
 	}
 	return func() (err error) {
-		g.Warnings, err = c.Register.SetHardware(c.ctx, c.name, q.Hardware, q.Operator)
+		g.Warnings, err = c.Register.SetHardware(c.ctx, c.name, q.Hardware, q.Revision, q.Operator)
 		return err
 	}, err
 })

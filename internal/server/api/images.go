@@ -2,17 +2,21 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/server/api/openapi"
 )
 
@@ -25,7 +29,7 @@ func (s *Server) images(r *http.Request) (any, error) {
 
 var UploadImage = declare(Declaration{
 	Name: "upload-image", Route: "PUT /api/v1/images/{name}", Summary: "Upload an image to the library, at a host",
-	Roles: admins, Level: 4,
+	Roles: admins, Level: 4, Task: activity.Upload,
 	Audit: logged("upload", "uploaded", "the image[ {name}][ with SHA-256 {sha256}]", 0),
 	upload: &upload{parse: parseUpload, query: []openapi.Parameter{
 		query[int64]("size_bytes", "size of the file; default: Content-Length"), query[string]("sha256", "expected checksum"),
@@ -49,7 +53,24 @@ var UploadImage = declare(Declaration{
 		return nil, invalid(fmt.Errorf("the transfer was interrupted after %d of %d bytes: %w", n, image.SizeBytes, err))
 	}
 	return func() (err error) {
-		out.Image, err = c.Library.Upload(c.ctx, image, head, body, func(i images.Image) error {
+		ctx, cancel := context.WithCancelCause(c.ctx)
+		defer cancel(nil)
+		task := c.d.Operators().Start(c.ctx, activity.Upload.Task(c.what, "", image.Name))
+		task.Cancellable(cancel, c.op.Roles...)
+		defer func() { task.End(err) }()
+		detail := fmt.Sprintf("receiving %s from %s", plain.Size(uint64(image.SizeBytes)), strings.TrimPrefix(image.UploadedBy, userPrefix))
+		rest := readerFunc(func(p []byte) (int, error) {
+			task.Progress(image.SizeBytes-body.left, image.SizeBytes, detail)
+			if ctx.Err() != nil {
+				return 0, context.Cause(ctx)
+			}
+			return body.Read(p)
+		})
+		out.Image, err = c.Library.Upload(ctx, image, head, rest, func(i images.Image) error {
+			task.Commit("the file has arrived; delete the image instead")
+			if err := task.Err(); err != nil {
+				return context.Cause(ctx)
+			}
 			return c.record("", map[string]any{"name": i.Name, "size_bytes": i.SizeBytes, "sha256": i.SHA256})
 		})
 		return err
@@ -93,6 +114,10 @@ func parseUpload(r *http.Request, request any) (err error) {
 	}
 	return nil
 }
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // exactReader fails at the announced size if the body is longer, so that no file is stored truncated.
 type exactReader struct {

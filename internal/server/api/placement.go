@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
@@ -116,11 +117,11 @@ func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, pa
 	spec.Hosts = []string{s.d.Name()} // hosts are asked only about a spec that is one
 	spec.UserFiles = asksAsUser(r) && hosting.HasBootFiles(spec)
 	_, policy := cpu.ParsePolicy(spec.CPU.Policy)
-	if err := errors.Join(names.Guest(q.Name), spec.Validate(), policy); err != nil {
-		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "%v", err)
+	if err := errors.Join(refusal.At("name", names.Guest(q.Name)), spec.Validate(), refusal.At("cpu", policy)); err != nil {
+		return nil, spec.CPU, invalid(err)
 	}
 	if _, exists := s.d.Node().Guest(q.Name); exists {
-		return nil, spec.CPU, console.Errorf(console.CodeExists, "guest %q already exists", q.Name)
+		return nil, spec.CPU, refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, q.Name))
 	}
 	if err := s.checkRule(r, q.Name, q.Pool); err != nil {
 		return nil, spec.CPU, err

@@ -199,6 +199,8 @@ func explain(err error) *console.Error {
 		return console.Errorf(console.CodeNoQuorum, "the cluster has no quorum, nothing was changed (%v)", err)
 	case errors.Is(err, consensus.ErrForbidden), errors.Is(err, refusal.ErrRefused):
 		code = console.CodeRefused
+	case errors.Is(err, refusal.ErrOutdated):
+		code = console.CodeOutdated
 	case errors.Is(err, refusal.ErrNoGuest):
 		code = console.CodeNoSuchGuest
 	case errors.Is(err, refusal.ErrExists):
@@ -212,7 +214,7 @@ func explain(err error) *console.Error {
 	case errors.Is(err, refusal.ErrUnreachable), errors.Is(err, wire.ErrNotSent):
 		code = console.CodeUnavailable
 	}
-	return &console.Error{Code: code, Message: err.Error()}
+	return &console.Error{Code: code, Message: err.Error(), Field: refusal.Field(err)}
 }
 
 func read[T any](r *http.Request) (T, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
@@ -136,7 +137,7 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 		if step.Error == "" {
 			p, warnings, err := s.planTaken(r, q, step.From)
 			if err != nil {
-				step.Error = s.d.Guests().Sites.Explain(r.Context(), t, step, err.Error())
+				step.Error = s.d.Guests().Sites.Explain(r.Context(), t, step, err.Error(), backups.IsDamage(err))
 			} else {
 				after[step.Guest] = p.Found.Description.Spec.StartAfter
 				candidates = append(candidates, site.Candidate{Guest: step.Guest, Time: step.Time, Nets: p.Spec.Nets})

@@ -59,7 +59,7 @@ func asGuest(p *picture.Guest) console.Guest {
 		Spec: a.Spec, Assignment: a, Objective: p.Objective, CPU: guestCPU(a.Spec.CPU), Processes: make([]console.Process, 0, len(p.Processes)),
 	}
 	g.Backups, g.Pool, g.Move = p.Backups, p.Rule, p.Move
-	g.Tags, g.Note = p.Labels.Tags, p.Labels.Note
+	g.Tags, g.Note, g.HardwareRevision = p.Labels.Tags, p.Labels.Note, a.HardwareRevision()
 	if a.Runs() {
 		g.Primary, g.Replica = a.Primary.Host, a.Replica.Host
 	}

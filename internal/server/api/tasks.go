@@ -74,7 +74,7 @@ var StopTask = declare(Declaration{
 	case t.Stop.Role == access.Administrator:
 		err = need(c.r, access.Administrator, "stopping this task")
 	}
-	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace || t.Lane == activity.Import || t.Lane == activity.Move {
+	if err != nil || t.Lane == activity.Steps || t.Lane == activity.Replace || t.Lane == activity.Import || t.Lane == activity.Upload || t.Lane == activity.Move {
 		return func() error { return c.d.StopOrder(c.ctx, cmp.Or(t.Runner, t.Member), t.ID, c.operator) }, err
 	}
 	// All other work is cancelled by an operation of its own.

@@ -53,7 +53,7 @@ var seen = map[string]string{
 		console.ClusterStatus: Alarms Apart AtRisk Behind Cluster Headlines Host Leader Revision Role Sentence Troubles Version WithoutBackupPlan
 		console.StatusPage: Next
 		console.Event: Actor Detail Guest Host Kind
-		console.Guest: CurrentDisk Desired Detail Forced Mode Name Note Primary Replica State Tags Warnings
+		console.Guest: CurrentDisk Desired Detail HardwareRevision Forced Mode Name Note Primary Replica State Tags Warnings
 		console.HistoryEnd: SHA256 Selection Warnings
 		console.HistoryLog: Hash Missing Name
 		review.Line: Hash

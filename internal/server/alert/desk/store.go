@@ -146,7 +146,7 @@ func (d *Desk) Find(name string) (Entry, error) {
 
 // CheckAdd says why a receiver can't be added, or can't replace the one of its name.
 func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
-	if err := errors.Join(r.CheckNew(), deliver.CheckTemplate(r)); err != nil {
+	if err := errors.Join(r.CheckNew(), refusal.At("template", deliver.CheckTemplate(r))); err != nil {
 		return err
 	}
 	body, err := json.Marshal(r)
@@ -159,7 +159,7 @@ func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
 		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
 			refusal.ErrRefused, len(body), board.BodyMax)
 	case there && !replace:
-		return fmt.Errorf("%w: receiver %q already exists; --replace replaces it", refusal.ErrRefused, r.Name)
+		return refusal.At("name", fmt.Errorf("%w: receiver %q already exists; --replace replaces it", refusal.ErrRefused, r.Name))
 	case !there && len(d.Board.Documents(receiverKind)) >= receiversMax:
 		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", refusal.ErrRefused, receiversMax)
 	}

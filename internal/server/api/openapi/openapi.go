@@ -21,7 +21,7 @@ var about string
 // codes are those of all errors.
 var codes = []console.Code{
 	console.CodeInvalid, console.CodeNoSuchGuest, console.CodeExists, console.CodeNoQuorum, console.CodeUnprotected, console.CodeTimeout,
-	console.CodeUnknown, console.CodeNeedsConfirmation, console.CodeRefused, console.CodeUnauthorized, console.CodeForbidden, console.CodeTooMany,
+	console.CodeUnknown, console.CodeNeedsConfirmation, console.CodeRefused, console.CodeOutdated, console.CodeUnauthorized, console.CodeForbidden, console.CodeTooMany,
 	console.CodeUnavailable, console.CodeFailed,
 }
 
