@@ -51,6 +51,8 @@ type RestoreRequest struct {
 	DryRun   bool   `json:"dry_run,omitempty"`
 	// Salvage restores a damaged point with zeros for what is lost, which its DiskJob lists. It implies DisksOnly.
 	Salvage bool `json:"salvage,omitempty"`
+	// Storage is that of all writable disks of a new guest; empty: that of the original disks.
+	Storage string `json:"storage,omitempty"`
 }
 
 // SnapshotRequest makes a snapshot: POST /api/v1/guests/{name}/snapshot. It does not wait for it.

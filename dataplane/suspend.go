@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/suspend"
@@ -115,7 +116,7 @@ func awaitRoom(dir string, bytes uint64, goOn func() error) error {
 	for {
 		time.Sleep(roomLook)
 		var st unix.Statfs_t
-		if err := errors.Join(goOn(), unix.Statfs(dir, &st)); err != nil || st.Bavail*uint64(st.Bsize) >= bytes {
+		if err := errors.Join(goOn(), unix.Statfs(dir, &st)); err != nil || st.Bavail*uint64(st.Bsize) >= bytes+space.Floor(st.Blocks*uint64(st.Bsize)) {
 			return err
 		}
 	}

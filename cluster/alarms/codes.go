@@ -29,6 +29,9 @@ const (
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
 
+	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, or hangs
+	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move
+
 	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
 	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
 	SiteUnchecked = "site-unchecked"  // guests booted without a reply from the second site
@@ -139,6 +142,9 @@ var kinds = map[string]kind{
 
 	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},
+
+	StorageUnavailable: {Act, "storage-is-unavailable"},
+	DiskMisplaced:      {Careful, "a-disk-is-on-the-wrong-storage"},
 
 	SiteCopyOld:   {Careful, "a-copy-at-another-site-is-too-old"},
 	SiteTakenOver: {Act, "another-site-has-taken-over"},

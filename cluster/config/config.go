@@ -56,6 +56,9 @@ type Config struct {
 	// the bridge's own.
 	Bridges map[string]string `toml:"bridges"`
 
+	// Storage maps the storage names of guests' disks to this host's directories.
+	Storage map[string]string `toml:"storage"`
+
 	// Firmware says where this host has OVMF. Left out: where Debian's package ovmf puts it.
 	Firmware Firmware `toml:"firmware"`
 
@@ -359,7 +362,7 @@ func (c Config) Validate() error {
 		"timeouts.raft_lease = %q must be between 5ms and raft_heartbeat (%v)", t.RaftLease, t.RaftHeartbeat)
 	need(t.Silence == 0 || t.StreamHeartbeat == 0 || t.Silence >= 2*t.StreamHeartbeat,
 		"timeouts.silence = %q must be at least twice stream_heartbeat (%v)", t.Silence, t.StreamHeartbeat)
-	errs = append(errs, c.validateAPI(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
+	errs = append(errs, c.validateAPI(), c.validateStorage(), c.Files.validate(), c.Drills.validate(), c.Events.validate(), c.Login.validate(), c.Fencing.validate(c.Name), c.Flapping.validate(), c.Shutdown.validate(), c.Network.validate(), c.Predict.validate(), c.Placement.validate())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

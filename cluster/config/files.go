@@ -17,7 +17,7 @@ type Files struct {
 	Boot []string `toml:"boot,omitempty"`
 	// Dumps are the directories that guests' memory is dumped to. Left out: all but those of the system.
 	Dumps []string `toml:"dumps,omitempty"`
-	// ImageReserveMiB is the free space in state_dir that library images never take. 0: all that the guests' disks can still grow by.
+	// ImageReserveMiB is the free space in state_dir that library images never take. 0: the file system's reserve.
 	ImageReserveMiB uint32 `toml:"image_reserve_mib,omitempty"`
 }
 

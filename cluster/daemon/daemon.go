@@ -314,7 +314,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.selfcheck = selfcheck.New(selfcheck.Parts{
 		Config: d.cfg, Log: d.log, Records: d.records, Tasks: d.tasks, EventLog: d.condition, Pace: &d.pace, Memory: &d.memory,
 		Node: d.node, Keepers: d.keepers, Monitor: d.monitor, Discovery: d.discovery, Paths: d.ways, Site: d.site, Seals: d.notary.Troubles,
-		Busy: d.series.Busy, Keys: d.keyring.Troubles,
+		Busy: d.series.Busy, Keys: d.keyring.Troubles, Storage: d.guests.Storage.Troubles,
 	})
 	h := d.node.Handlers()
 	for name, f := range handlers(d.calls()) {
@@ -360,6 +360,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
 		go d.offers.Run(d.ctx, d.placer.IsPool) // nobody waits for its end: a file system may hang
 		go d.guests.Library.Run(d.ctx)          // likewise
+		d.tasks.Begin(func() { d.guests.Storage.Run(d.ctx) })
 		d.tasks.Begin(d.guests.Trials.Watch)
 		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Places.CarryOutMoves(d.ctx) })

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
+	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
@@ -44,6 +45,7 @@ type Guests struct {
 	Catalog   *catalog.Catalog      // lists and verifies their restore points
 	Points    *exports.Points       // opens those without restoring them
 	Library   *library.Library      // has their ISO images
+	Storage   *storage.Watch        // measures the directories of their disks
 }
 
 // newGuests makes the parts, once there is a node.
@@ -54,9 +56,10 @@ func (d *Daemon) newGuests() (g Guests) {
 		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
 		Signatures: d.signatures,
 	})
+	g.Storage = d.newStorage()
 	g.DiskJobs = restores.New(restores.Parts{
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
-		Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
+		Storage: g.Storage, Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
 	plans := backupjobs.Parts{
 		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
@@ -67,11 +70,11 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
 	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Library = library.New(library.Parts{
-		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, FileSystems: d.monitor.FileSystems, Changed: d.keepers.ImageChanged,
+		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, Changed: d.keepers.ImageChanged,
 	})
 	g.Hosts = hosting.New(hosting.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
-		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library,
+		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
 	})
 	parts := guests.Parts{
 		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Orders: g.Orders, Hosts: g.Hosts,

@@ -111,8 +111,8 @@ func more(before, s pact.Spec) pact.Spec {
 	}
 	m.Trust.TPM = s.Trust.TPM && !before.Trust.TPM
 	for i := range s.Disks {
-		if i >= len(before.Disks) || s.Disks[i].SizeBytes > before.Disks[i].SizeBytes {
-			m.Disks = s.Disks // they share a file system
+		if i >= len(before.Disks) || s.Disks[i].SizeBytes > before.Disks[i].SizeBytes || s.Disks[i].Storage != before.Disks[i].Storage {
+			m.Disks = s.Disks // they may share a file system
 		}
 	}
 	for i, n := range s.Nets {

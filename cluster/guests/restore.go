@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // lookTime is how long a host has to say what a backup holds. It reads all of its tables.
@@ -57,8 +58,6 @@ type Plan struct {
 	restores.Order
 	Host  string
 	Found restores.Found
-	Room  restores.Room // in which it takes Needs
-	Needs uint64
 	// Pauses says that the guest stands still for a moment.
 	Pauses bool
 	// GivenUp is what is lost by it, for people.
@@ -78,6 +77,14 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	if err := w.Check(); err != nil {
 		return p, err
 	}
+	if w.Kind == hostinfo.JobMoveDisk {
+		return r.planMove(ctx, w.Order)
+	}
+	if w.Storage != "" {
+		if err := r.p.Node.CheckLevel(5); err != nil { // until level 5: a host would ignore it
+			return p, err
+		}
+	}
 	a, err := r.p.Node.Find(w.Guest)
 	isNew := errors.Is(err, refusal.ErrNoGuest) && (w.Kind == hostinfo.JobRestore || w.Kind == hostinfo.JobClone)
 	switch {
@@ -87,6 +94,8 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		return p, fmt.Errorf("%w: %q", refusal.ErrExists, w.Guest)
 	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
 		return p, refuse(errors.New("an existing guest keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
+	case !isNew && w.Storage != "":
+		return p, refuse(errors.New("an existing guest keeps its storage: `pollux guest move-disk` changes it"))
 	case !isNew && w.Kind != hostinfo.JobSnapshot:
 		if a, err = r.checkStopped(&p, a); err != nil {
 			return p, err
@@ -114,13 +123,14 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	if err := r.look(ctx, &p, hosts); err != nil {
 		return p, err
 	}
-	p.ID, p.Created, p.Term, p.From.Backup, p.Room = consensus.NewID(), a.Created, a.Term, p.Found.Backup, p.Found.Restores
-	p.Needs, p.From.Point = p.Found.DataBytes, p.Found.Point
+	p.ID, p.Created, p.Term, p.From.Backup = consensus.NewID(), a.Created, a.Term, p.Found.Backup
+	p.Needs, p.From.Point = p.Found.Needs(p.Found.Restores, 0), p.Found.Point
+	p.Warnings = append(p.Warnings, p.Found.Warnings...)
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
-		p.Room, err = p.Found.Snapshots, restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
+		p.Needs, err = p.Found.SnapshotNeeds(p.Order, a.Spec), restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
 		if p.Memory && err == nil {
-			p.Needs, p.Pauses, err = p.Found.SnapshotBytes(p.Order, a.Spec), a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
+			p.Pauses, err = a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
 		}
 	case isNew:
 		err = r.planNew(&p, w)
@@ -130,13 +140,28 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	if err != nil {
 		return p, refuse(err)
 	}
-	if err := p.Room.Takes(p.Needs); err != nil {
+	if err := p.checkSpace(); err != nil {
 		return p, refuse(fmt.Errorf("%s: %w", p.Host, err))
 	}
 	if w.Start {
 		return p, r.p.worked(p.Host)
 	}
 	return p, nil
+}
+
+// checkSpace lets a restore by reflink over a guest use the reserve, because it frees what the guest has written since.
+func (p *Plan) checkSpace() error {
+	err := p.Needs.Check()
+	switch {
+	case err == nil || !p.Found.Reflink || p.Kind == hostinfo.JobSnapshot || p.Spec != nil:
+		return err
+	case p.Memory:
+		return fmt.Errorf("%w, or use --disks-only, which needs no space", err)
+	case slices.ContainsFunc(p.Needs, func(n space.Need) bool { return n.Bytes > n.FreeBytes }):
+		return err
+	}
+	p.UsesReserve = true
+	return nil
 }
 
 // planNew is about a guest that is made.

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // Planning a restore or revert that replaces the disks of an existing guest.
@@ -79,7 +80,7 @@ func planOver(p *Plan, a pact.Assignment) error {
 		p.GivenUp = append(p.GivenUp, "its saved memory is also lost: it will boot")
 	}
 	if p.Memory && err == nil {
-		p.Needs, err = p.Needs+p.Found.MemoryBytes, p.Found.FitsMemory(a.Spec)
+		p.Needs, err = p.Found.Needs(p.Found.Restores, p.Found.MemoryBytes), p.Found.FitsMemory(a.Spec)
 	}
 	return err
 }
@@ -140,14 +141,18 @@ func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, rep
 	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshots.Most:
 		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshots.Most)
 	}
-	needs := current.DataBytes + hostinfo.Spared(current.Snapshots.TotalBytes) // with less to spare it would soon be deleted
-	if host == p.Host {
-		needs += p.Needs
+	own := current.Needs(current.Snapshots, 0)
+	needs := slices.Clone(own)
+	for i, n := range needs {
+		needs[i].Bytes += space.Reserve(n.TotalBytes) // with less to spare it would soon be deleted
 	}
-	if err := current.Snapshots.Takes(needs); err != nil {
+	if host == p.Host {
+		needs = needs.With(p.Needs...)
+	}
+	if err := needs.Check(); err != nil {
 		return fmt.Errorf("%s: %w", host, err)
 	}
-	p.UndoHost = host
+	p.UndoHost, p.UndoNeeds = host, own
 	p.Notes = append(p.Notes, fmt.Sprintf("the current disks are kept on %s for %.0f hours as an undo point, unless guests need the disk space", host, restores.UndoRetention.Hours()))
 	return nil
 }

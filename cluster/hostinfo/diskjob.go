@@ -11,6 +11,7 @@ const (
 	JobRevert   = "revert"
 	JobClone    = "clone"
 	JobSnapshot = "snapshot"
+	JobMoveDisk = "disk-move"
 	JobBackup   = "backup" // of a stopped guest
 )
 
@@ -77,9 +78,6 @@ type Snapshot struct {
 
 // MaxKeep bounds the time after which a snapshot expires.
 const MaxKeep = 3660 * 24 * time.Hour
-
-// Spared is what no DiskJob takes of a file system of so many bytes: guests, whose disks are sparse, stand still when it is full.
-func Spared(total uint64) uint64 { return min(max(total/20, 2*LittleRoom), total/5, 10<<30) }
 
 // SnapshotsOf are those of all that belong to a guest, the oldest first.
 func SnapshotsOf(all []Snapshot, guest string, created uint64) []Snapshot {

@@ -17,7 +17,7 @@ const (
 // FileSystem describes a file system that the product uses on a host.
 type FileSystem struct {
 	Path string `json:"path"` // the first of the paths in use on it
-	// For says what uses the file system: "state_dir", "run_dir", "guest NAME".
+	// For says what uses the file system: "state_dir", "run_dir", "storage NAME", "guest NAME".
 	For        []string `json:"for"`
 	TotalBytes uint64   `json:"total_bytes"`
 	FreeBytes  uint64   `json:"free_bytes"` // available to guests' processes, which are not root's

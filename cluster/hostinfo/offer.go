@@ -8,6 +8,8 @@ type Offer struct {
 	CPUs        int      `json:"cpus"`
 	// Copies are the bytes that guests' disks take there, also those that guests have left.
 	Copies map[string]uint64 `json:"copies,omitempty"`
+	// NamedCopies is the same by guest and named storage. Copies does not include it.
+	NamedCopies map[string]map[string]uint64 `json:"named_copies,omitempty"`
 	// Lacks are the needs of guests that it does not meet, as hosting.Needs names them.
 	Lacks []string `json:"lacks,omitempty"`
 }

@@ -12,6 +12,7 @@ package monitor
 
 import (
 	"iter"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -144,6 +145,9 @@ func (l *Monitor) watchRoom() {
 // places lists what needs room on a host, for itself and for those of the guests that may run there.
 func places(cfg *config.Config, guests iter.Seq[*pact.Assignment]) []watch.Place {
 	all := []watch.Place{{Path: cfg.StateDir, Use: "state_dir"}, {Path: cfg.RunDir, Use: "run_dir"}}
+	for _, name := range cfg.StorageNames()[1:] {
+		all = append(all, watch.Place{Path: filepath.Clean(cfg.Storage[name]), Use: "storage " + name, Storage: true})
+	}
 	for a := range guests {
 		if !slices.Contains(a.Spec.Hosts, cfg.Name) {
 			continue

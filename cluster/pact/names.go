@@ -176,6 +176,7 @@ func (s Spec) Validate() error {
 			"disk %d: size_bytes = %d: give a multiple of %d, at most %d", i, d.SizeBytes, SectorBytes, uint64(MaxDiskBytes))
 		take(DiskField(i, "serial"), names.Serial(d.Serial), "disk %d: serial", i)
 		take(DiskField(i, "logical_block"), d.CheckBlocks(), "disk %d", i)
+		take(DiskField(i, "storage"), d.CheckStorage(), "disk %d: storage", i)
 		take(DiskField(i, "bus"), d.Bus.CheckDisk(), "disk %d", i)
 		need(DiskField(i, "queues"), d.Queues >= 0 && d.Queues <= MaxQueues, "disk %d: queues = %d: at most %d", i, d.Queues, MaxQueues)
 	}

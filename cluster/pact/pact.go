@@ -205,7 +205,7 @@ const (
 	PanicKeep    PanicPolicy = "keep"    // its vCPUs stay stopped and its memory stays, for a dump
 )
 
-// DiskSpec is one disk. Its file lies in the host's state directory: guests/<guest>/disk<N>.raw.
+// DiskSpec is one disk. Its file, or a link to it, lies in the host's state directory: guests/<guest>/disk<N>.raw.
 type DiskSpec struct {
 	SizeBytes uint64 `json:"size_bytes"`
 	ReadOnly  bool   `json:"read_only,omitempty"`
@@ -222,6 +222,8 @@ type DiskSpec struct {
 	Grown []uint64 `json:"grown,omitempty" level:"3"`
 	// Since is the guest's term when it got the disk, where it had been started before. Copies of this disk have markers of later terms.
 	Since Term `json:"since,omitempty" level:"3"`
+	// Storage names the directory for the disk in each host's configuration. Empty is DefaultStorage.
+	Storage string `json:"storage,omitempty" level:"5"`
 	Place
 }
 
@@ -398,6 +400,9 @@ type Command struct {
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
 	// Revision, with SetHardware, is the HardwareRevision that the change is based on; empty: any.
 	Revision string `json:"revision,omitempty" level:"5"`
+	// Disk and Storage, with SetStorage, are a disk's number and its new storage.
+	Disk    int    `json:"disk,omitempty" level:"5"`
+	Storage string `json:"storage,omitempty" level:"5"`
 	// Ready, with Plug, names the Step.
 	Ready    Ready `json:"ready,omitzero" level:"3"`
 	NoMarker bool  `json:"no_marker,omitempty"`

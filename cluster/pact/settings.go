@@ -36,7 +36,8 @@ var settings = map[Kind]setting{
 	SetSwitch: {2, setSwitch, func(a *Assignment, c Command) bool {
 		return !slices.ContainsFunc(a.Spec.Nets, func(n NetSpec) bool { return n.SwitchControl != c.SwitchControl })
 	}},
-	SetCDROM: {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
+	SetCDROM:   {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
+	SetStorage: {5, setStorage, hasStorage},
 	SetHardware: {3, setHardware, func(a *Assignment, c Command) bool {
 		return len(c.Hardware.DropCards) > 0 || a.Numbered().has(c.Hardware) // renumbered NICs cannot be compared
 	}},
@@ -97,6 +98,7 @@ func (s Spec) machine() Spec {
 	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS, s.RestartDelayMS = false, "", "", 0, 0
 	for i := range s.Disks {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
+		s.Disks[i].Storage = ""
 	}
 	s.BootDisk = nil
 	for i := range s.Nets {

@@ -94,6 +94,8 @@ type HostInfo struct {
 	StateDir  string  `json:"state_dir,omitempty"`
 	// FileSystems are those that the product uses there; that of StateDir is the first.
 	FileSystems []hostinfo.FileSystem `json:"file_systems,omitempty"`
+	// Storage is that of a host, without its Guests. Until level 5: a host may not tell.
+	Storage []hostinfo.Storage `json:"storage,omitempty"`
 	// Load is what the host has done so far; nil: it is a witness, or has not looked lately. Until level 3: a member may not tell.
 	Load *hostinfo.Load `json:"load,omitempty"`
 	// Offer is what a host has for copies of guests, and Placing what the member knows about their placement. until level 3: a host may have no Offer.

@@ -45,7 +45,7 @@ func (h HostInfo) about(guests []string) HostInfo {
 	h.OldCopies, h.Cards = only(h.OldCopies, guests), only(h.Cards, guests)
 	h.Found, h.Fencing, h.Certificate, h.AlarmsSince, h.FileSystems = nil, nil, nil, nil, nil
 	h.Tasks, h.AtShutdown = nil, nil
-	h.Offer, h.Placing = nil, nil
+	h.Offer, h.Placing, h.Storage = nil, nil, nil
 	h.Part = &Part{}
 	return h
 }

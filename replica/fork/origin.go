@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/courtesy"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
@@ -69,7 +69,7 @@ func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *
 	o := &Origin{conn: conn, memory: memory, moment: make(chan func() (Moment, error), 1)}
 	o.alive, o.drop = context.WithCancelCause(ctx)
 	o.room.Store(room)
-	o.View = disks.NewView(o.alive, store.ViewOptions{Abort: o.drop, Memory: &o.room, Reserve: hostinfo.Spared})
+	o.View = disks.NewView(o.alive, store.ViewOptions{Abort: o.drop, Memory: &o.room, Reserve: space.Reserve})
 	var err error
 	if o.kept, err = newLayer(); err != nil {
 		o.drop(err)

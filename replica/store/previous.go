@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/undo"
 	"github.com/pollux-ha/pollux/replica/journal"
 	"github.com/pollux-ha/pollux/replica/mark"
@@ -126,7 +126,7 @@ func (p *previous) save(writes []checkpoint.DiskWrite) error {
 	if !p.log.Active() || len(writes) == 0 {
 		return nil
 	}
-	if free, total, err := p.log.Space(); err == nil && free < hostinfo.Spared(total)+uint64(journal.Size(writes)) {
+	if free, total, err := p.log.Space(); err == nil && free < space.Reserve(total)+uint64(journal.Size(writes)) {
 		return p.giveUpOn(errReserve)
 	}
 	for i := range writes {

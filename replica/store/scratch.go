@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -108,8 +109,10 @@ func (s *scratch) allocate(bytes int64) (_ place, err error) {
 
 // checkReserve fails if guests need the space that the file takes.
 func (s *scratch) checkReserve() error {
-	var st unix.Statfs_t
-	if f := s.files[inFile]; f != nil && unix.Fstatfs(int(f.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < s.limits.Reserve(st.Blocks*uint64(st.Bsize)) {
+	if s.files[inFile] == nil {
+		return nil
+	}
+	if b, err := space.OfFile(s.files[inFile]); err == nil && b.FreeBytes < s.limits.Reserve(b.TotalBytes) {
 		return errors.New("the remaining space is reserved for guests")
 	}
 	return nil

@@ -24,7 +24,7 @@ type fit struct {
 
 // fits judges a host by what it has said of itself.
 func (r room) fits(s pact.Spec) fit {
-	f := fit{never: slices.Concat(r.Nets, r.Large)}
+	f := fit{never: slices.Concat(r.Nets, r.Storage, r.Large)}
 	for _, lack := range r.Lacks {
 		if !slices.Contains(f.never, lack) {
 			f.later = append(f.later, lack)
@@ -48,15 +48,18 @@ func (r room) over(s pact.Spec) (never, tight []string) {
 	case r.AvailableBytes > 0 && memory > r.MemoryBytes+r.AvailableBytes:
 		tight = append(tight, fmt.Sprintf("the guest needs %s of memory, but %s are available now: if memory runs out, the kernel kills guests", Size(memory), Size(r.MemoryBytes+r.AvailableBytes)))
 	}
-	var disks, has uint64
-	for i, disk := range s.AllDisks() {
-		if i < len(r.Disks) && !disk.ReadOnly && !r.Disks[i].Device {
-			disks += disk.SizeBytes
-			has += r.Disks[i].Bytes
+	all := s.AllDisks()
+	size := func(i int) uint64 {
+		if i >= len(all) || all[i].ReadOnly {
+			return 0
 		}
+		return all[i].SizeBytes
 	}
-	if r.TotalBytes > 0 && disks > has+r.FreeBytes {
-		tight = append(tight, fmt.Sprintf("the guest's disks can grow to %s, but %s are left in %s: the guest pauses when that is full", Size(disks), Size(has+r.FreeBytes), r.StateDir))
+	allocated := r.needs(func(i int) uint64 { return min(size(i), r.Disks[i].Bytes) })
+	for i, n := range r.needs(size) {
+		if left := allocated[i].Bytes + n.FreeBytes; r.TotalBytes > 0 && n.Bytes > left {
+			tight = append(tight, fmt.Sprintf("the guest's disks can grow to %s, but %s are left in %s: the guest pauses when that is full", Size(n.Bytes), Size(left), n.Path))
+		}
 	}
 	if r.CPUs > 0 && s.CPUs > r.CPUs {
 		tight = append(tight, fmt.Sprintf("the guest has %d vCPUs, but this host has %d CPUs: it runs slower than with %d", s.CPUs, r.CPUs, r.CPUs))
@@ -100,7 +103,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 		if err != nil {
 			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
 		}
-		never := slices.Concat(there.Nets, there.Large)
+		never := slices.Concat(there.Nets, there.Storage, there.Large)
 		if len(a.Spec.Disks) > 0 && there.Fixed != "" {
 			never = append(never, there.Fixed)
 		}

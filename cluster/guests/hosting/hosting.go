@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/net/wire"
@@ -42,6 +43,7 @@ type Parts struct {
 	Reports    *peers.Reports
 	Processors *processors.Processors
 	Quarantine *quarantine.Quarantine
+	Storage    *storage.Watch
 	Library    *library.Library
 }
 

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/watch"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
@@ -49,29 +49,38 @@ func (o *Offers) Run(ctx context.Context, wanted func() bool) {
 	for more := true; more; more = throttle.Sleep(ctx, o.h.p.Config.Timeouts.Standby.D()) {
 		if wanted() {
 			next := o.machine()
-			next.Copies, next.Lacks = o.copies(), o.lacks()
+			next.Copies, next.NamedCopies = o.copies()
+			next.Lacks = o.lacks()
 			o.last.Store(next)
 		}
 	}
 }
 
-func (o *Offers) copies() map[string]uint64 {
-	cfg, all := o.h.p.Config, map[string]uint64{}
+func (o *Offers) copies() (map[string]uint64, map[string]map[string]uint64) {
+	cfg, all, named := o.h.p.Config, map[string]uint64{}, map[string]map[string]uint64{}
 	entries, _ := os.ReadDir(cfg.GuestsDir()) // a new host has no such directory
 	for _, e := range entries {
 		a, exists := o.h.p.Node.Guest(e.Name())
 		if !exists {
 			continue
 		}
-		for i := range a.Spec.AllDisks() {
-			if info, err := os.Stat(disks.Path(cfg.GuestDir(a.Guest), a.Spec, i)); err == nil && info.Mode().IsRegular() {
-				if s, ok := info.Sys().(*syscall.Stat_t); ok {
-					all[a.Guest] += uint64(s.Blocks) * 512 // stat(2)
-				}
+		for i, d := range a.Spec.AllDisks() {
+			if o.h.p.Storage.Hung(d.Storage) != nil {
+				continue
+			}
+			info, err := os.Stat(disks.Path(cfg.GuestDir(a.Guest), a.Spec, i))
+			switch {
+			case err != nil || !info.Mode().IsRegular():
+			case !d.OnNamedStorage():
+				all[a.Guest] += space.Allocated(info)
+			case named[a.Guest] == nil:
+				named[a.Guest] = map[string]uint64{d.Storage: space.Allocated(info)}
+			default:
+				named[a.Guest][d.Storage] += space.Allocated(info)
 			}
 		}
 	}
-	return all
+	return all, named
 }
 
 func (o *Offers) lacks() (all []string) {
@@ -105,6 +114,11 @@ func Needs(a *pact.Assignment) string {
 	}
 	for _, n := range s.Nets {
 		text = fmt.Appendf(text, "net %q %d", n.Bridge, n.MTU)
+	}
+	for _, d := range s.Disks {
+		if d.OnNamedStorage() {
+			text = fmt.Appendf(text, "storage %q", d.Storage)
+		}
 	}
 	if s.Firmware != "" {
 		text = fmt.Appendf(text, "firmware %v", s.Trust.TPM)

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
-	"syscall"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
@@ -21,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // roomQuestion asks a host whether it could hold a copy of a guest.
@@ -39,6 +40,8 @@ type room struct {
 	Large []string `json:"large,omitempty"`
 	// Field is what the first of Nets and Large concerns, for refusal.At.
 	Field string `json:"field,omitempty"`
+	// Storage are those of Lacks that are about named storage.
+	Storage []string `json:"storage,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
 	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
@@ -72,6 +75,9 @@ type room struct {
 type diskRoom struct {
 	Bytes  uint64 `json:"bytes,omitempty"`
 	Device bool   `json:"device,omitempty"`
+	// Budget is that of the file system where the disk is or will be, unless the host has NoStorage for it.
+	Budget    space.Budget `json:"budget,omitzero"`
+	NoStorage bool         `json:"no_storage,omitempty"`
 }
 
 // room asks a host what it has for a copy of a guest.
@@ -145,22 +151,32 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		var has diskRoom
 		number, _ := q.Spec.DiskNumber(i)
 		path := disks.Path(dir, q.Spec, i)
+		home, err := h.storageDir(disk.StorageName())
+		if err != nil {
+			lack := fmt.Sprintf("disk %d: %v", number, err)
+			here.Lacks, here.Storage, here.Disks = append(here.Lacks, lack), append(here.Storage, lack), append(here.Disks, diskRoom{NoStorage: true})
+			here.Field = cmp.Or(here.Field, pact.DiskField(number, "storage"))
+			continue
+		}
+		if file, err := filepath.EvalSymlinks(path); err == nil && ours {
+			home = filepath.Dir(file)
+		}
+		has.Budget, err = space.Of(home)
+		lacks(err)
 		if ours {
 			device, err := disks.Device(cfg, q.Guest, q.Spec, i)
 			lacks(err)
 			has.Device = device != nil
 		}
 		if !has.Device && !disk.ReadOnly {
-			if err := disks.Possible(cfg.StateDir, disk.SizeBytes); err != nil {
+			if err := disks.Possible(home, disk.SizeBytes); err != nil {
 				lack := fmt.Sprintf("disk %d: %v", number, err)
 				here.Lacks, here.Large = append(here.Lacks, lack), append(here.Large, lack)
 				here.Field = cmp.Or(here.Field, pact.DiskField(number, "size_bytes"))
 			}
 		}
 		if info, err := os.Stat(path); err == nil && ours {
-			if s, ok := info.Sys().(*syscall.Stat_t); ok && !has.Device {
-				has.Bytes = uint64(s.Blocks) * 512 // stat(2)
-			}
+			has.Bytes = space.Allocated(info)
 		} else if disk.ReadOnly {
 			lacks(fmt.Errorf("the read-only disk %d is missing: copy its image to %s", number, path))
 		}
@@ -180,7 +196,8 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	free, err := watch.FreeBytes(cfg.StateDir)
 	lacks(err)
 	here.FreeBytes = free
-	here.ImageBytes, _ = watch.FreeBytes(dir) // a guest that was never here has none
+	beside, _ := space.Of(dir) // otherwise nothing is free
+	here.ImageBytes = beside.Above(space.Floor)
 	return here, nil
 }
 
@@ -200,14 +217,16 @@ func badName(guest string) error {
 
 // short says what a copy needs besides what it has, and the host has not got; source is the one that is copied.
 func (r room) short(source room) (lacks []string) {
-	var disks uint64
-	for i, disk := range r.Disks {
-		if i < len(source.Disks) && !disk.Device && source.Disks[i].Bytes > disk.Bytes {
-			disks += source.Disks[i].Bytes - disk.Bytes
+	missing := func(i int) uint64 {
+		if i >= len(source.Disks) {
+			return 0
 		}
+		return source.Disks[i].Bytes - min(source.Disks[i].Bytes, r.Disks[i].Bytes)
 	}
-	if disks > r.FreeBytes {
-		lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", disks>>20, r.FreeBytes>>20, r.StateDir))
+	for _, n := range r.needs(missing) {
+		if n.Bytes > n.FreeBytes {
+			lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", n.Bytes>>20, n.FreeBytes>>20, n.Path))
+		}
 	}
 	// Where memory runs out the kernel ends processes, and those may be other guests'.
 	if memory := source.MemoryBytes; memory > r.MemoryBytes+r.AvailableBytes && r.AvailableBytes > 0 {

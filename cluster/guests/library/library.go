@@ -21,7 +21,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/host/imagestore"
-	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
@@ -46,8 +45,6 @@ type Parts struct {
 	Node   *consensus.Node
 	Gossip *gossip.List
 	Peers  *peers.Client
-	// FileSystems returns the last known state of this host's file systems.
-	FileSystems func() []hostinfo.FileSystem
 	// Changed is called when a guest's image has arrived on this host, or failed to. It must not block.
 	Changed func(guest string)
 }
@@ -70,7 +67,7 @@ type Library struct {
 // New returns a Library. On a host, Run must be called.
 func New(p Parts) *Library {
 	l := &Library{p: p, fetches: map[string]*fetch{}, suspect: map[string]bool{}}
-	l.store = imagestore.New(p.Config.LibraryDir(), l.space)
+	l.store = imagestore.New(p.Config.LibraryDir(), uint64(p.Config.Files.ImageReserveMiB)<<20)
 	return l
 }
 

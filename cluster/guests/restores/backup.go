@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
 
@@ -102,8 +103,8 @@ func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a pact.Assignment)
 		return t, fmt.Errorf("open the directory of the backup: %w", err)
 	}
 	t = backupTarget{hasSpace: func() error { return nil }, cancel: cancel}
-	if sameFileSystem(dir, d.p.Config.StateDir) {
-		t.hasSpace = func() error { return full(d.p.Config.StateDir) }
+	if home := d.storageUnder(dir); home != "" {
+		t.hasSpace = func() error { return full(home) }
 	}
 	if t.set, err = d.beginTarget(ctx, dir, o, a); err == nil && ctx.Err() != nil {
 		err = errors.Join(context.Cause(ctx), t.set.Close())
@@ -114,10 +115,17 @@ func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a pact.Assignment)
 	return t, err
 }
 
-func sameFileSystem(dir fsproxy.Dir, path string) bool {
-	var st syscall.Stat_t
+// storageUnder returns a directory of the guests that is on the same file system, or "".
+func (d *Desk) storageUnder(dir fsproxy.Dir) string {
 	info, err := dir.Lstat(".")
-	return err == nil && syscall.Stat(path, &st) == nil && info.Sys().(*syscall.Stat_t).Dev == st.Dev
+	if err != nil {
+		return ""
+	}
+	device := info.Sys().(*syscall.Stat_t).Dev
+	if state, err := space.Of(d.p.Config.StateDir); err == nil && state.Device == device {
+		return state.Path
+	}
+	return d.p.Storage.DirOn(device)
 }
 
 func (d *Desk) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, a pact.Assignment) (*backups.Set, error) {

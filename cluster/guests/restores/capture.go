@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // capture is a copy of a running guest's disks in progress, for a backup, a snapshot or a clone.
@@ -91,8 +92,8 @@ func sameDisks(a, b pact.Spec) bool {
 // start has the process stream its disks into a set, which belongs to the capture from now on. m may be nil.
 func (c *capture) start(set *backups.Set, dir string, m *memory) (err error) {
 	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
-	space, _ := RoomIn(c.d.p.Config.StateDir) // no reserve if it is unknown
-	options := link.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: hostinfo.Spared(space.TotalBytes)}
+	scratch, _ := space.Of(c.d.p.Config.GuestDir(c.began.Guest)) // no reserve if it is unknown
+	options := link.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: space.Reserve(scratch.TotalBytes)}
 	if names := keeper.Series(c.began.Guest, c.began.Spec); m != nil {
 		set.Memory = m
 		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, options, m.room, c.began.Mode != pact.Protected)

@@ -12,6 +12,7 @@ package restores
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
@@ -32,6 +34,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers/keyring"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
 
@@ -82,9 +85,17 @@ type Order struct {
 	frequent bool // see snapshots.Frequent
 
 	// UndoHost keeps the disks that a restore replaces; "": none does.
-	UndoHost string `json:"undo_host,omitempty"`
+	UndoHost  string      `json:"undo_host,omitempty"`
+	UndoNeeds space.Needs `json:"undo_needs,omitempty"`
 	// NewHosts replace the guest's hosts, which don't include the restoring one.
 	NewHosts []string `json:"new_hosts,omitempty"`
+	// Storage is that of a new guest's disks, or where Disk moves to on MoveHosts.
+	Storage   string   `json:"storage,omitempty"`
+	Disk      int      `json:"disk,omitempty"`
+	MoveHosts []string `json:"move_hosts,omitempty"`
+	// Needs is the space that the job claims. UsesReserve exempts a restore that frees space from the budget.
+	Needs       space.Needs `json:"needs,omitempty"`
+	UsesReserve bool        `json:"uses_reserve,omitempty"`
 	// List has a Look return only Found.Points.
 	List   bool   `json:"list,omitempty"`
 	target string // directory of a backup
@@ -103,6 +114,12 @@ func (o Order) Detail() map[string]any {
 	}
 	if o.Snapshot != "" {
 		detail["snapshot"] = o.Snapshot
+	}
+	if o.Storage != "" {
+		detail["storage"] = o.Storage
+	}
+	if o.Kind == hostinfo.JobMoveDisk {
+		detail["disk"] = strconv.Itoa(o.Disk)
 	}
 	if o.Memory {
 		detail["memory"] = true
@@ -124,6 +141,7 @@ type Parts struct {
 	Keyring    *keyring.Keyring
 	Keepers    *keeper.Host
 	Agents     *agents.Agents
+	Storage    *storage.Watch
 	Catalog    *catalog.Catalog
 	Peers      *peers.Client
 	Records    *records.Recorder
@@ -136,19 +154,20 @@ type Desk struct {
 	p     Parts
 	shelf *snapshots.Shelf
 
-	mu    sync.Mutex
-	jobs  map[string]*job    // the last one of each guest
-	undos map[string]undoJob // likewise
+	mu      sync.Mutex
+	jobs    map[string]*job   // the last one of each guest
+	subjobs map[string]subjob // likewise
 }
 
 // New makes a Desk, which takes up what an earlier daemon has left. That comes before any guest's process is started.
 func New(p Parts) *Desk {
-	d := &Desk{p: p, jobs: map[string]*job{}, undos: map[string]undoJob{}}
+	d := &Desk{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
 	var err error
 	if d.shelf, err = snapshots.Open(p.Config.Name, p.Config.StateDir); err != nil {
 		d.fault("snapshots can't be read, and are not listed", err)
 	}
 	p.Catalog.AddSource(d.locations)
+	d.recoverVolumes()
 	d.resume()
 	p.Tasks.Begin(d.tend)
 	return d
@@ -165,7 +184,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err err
 		o.Index = d.p.Node.Applied()
 	}
 	send := d.p.Peers.Tell
-	if o.Kind == Look || o.Kind == saveUndo {
+	if slices.Contains([]string{Look, saveUndo, CheckMove, copyDisk}, o.Kind) {
 		send = d.p.Peers.Ask
 	}
 	err = jobCall.Send(ctx, d.p.Signatures, send, host, o, &f)
@@ -178,7 +197,7 @@ func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains([]string{Look, Import, saveUndo, discardUndo}, o.Kind) {
+	if !slices.Contains([]string{Look, Import, saveUndo, discardUndo, CheckMove, copyDisk, abortMove}, o.Kind) {
 		if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
 			return nil, err
 		}
@@ -202,7 +221,7 @@ func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
 		if o.List {
 			return d.list(ctx, o.From)
 		}
-		return d.look(ctx, o.From)
+		return d.look(ctx, o)
 	case Import:
 		if _, err := d.list(ctx, o.From); err != nil {
 			return Found{}, err
@@ -213,6 +232,15 @@ func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
 		return Found{Undo: d.saveUndo(o)}, nil
 	case discardUndo:
 		return Found{}, d.discardUndo(ctx, o)
+	case CheckMove:
+		return tasks.UnlessHung(ctx, func() (Found, error) { return d.checkMove(o) })
+	case copyDisk:
+		return Found{Undo: d.runSubjob(o, hostinfo.JobMoveDisk, d.moveHere)}, nil
+	case abortMove:
+		d.stopSubjob(ctx, o)
+		return Found{}, nil
+	case hostinfo.JobMoveDisk:
+		return Found{}, d.begin(ctx, o, d.moveDisk)
 	case Cancel:
 		return Found{}, d.cancel(ctx, o.Guest, o.Operator)
 	case Forget:

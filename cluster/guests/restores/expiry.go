@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"sort"
+	"syscall"
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
@@ -92,7 +93,7 @@ func (d *Desk) tendGuest(ctx context.Context, guest string, entries []*snapshots
 		switch n := e.Snapshot; {
 		case !exists || a.Created != n.Created:
 			due[setAside] = append(due[setAside], n)
-		case n.Undo && full(d.shelf.Dir()) != nil:
+		case n.Undo && errors.Is(full(e.Dir), syscall.ENOSPC):
 			due[evicted] = append(due[evicted], n)
 		case schedule.Expires(n).After(n.Expires):
 			errs = cmp.Or(errs, d.shelf.Extend(e, schedule.Expires(n)))

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // Limits of a snapshot's note, in bytes, and of how long it is kept.
@@ -42,6 +43,9 @@ func (o Order) Check() error {
 	}
 	if dir := o.From.Directory; dir != "" && (!filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil) {
 		errs = append(errs, fmt.Errorf("%s is not a normalized absolute path of a directory on a host", plain.Shell(dir)))
+	}
+	if o.Storage != "" {
+		errs = append(errs, names.Storage(o.Storage))
 	}
 	if o.From.Backup < 0 {
 		errs = append(errs, errors.New("backup numbers start at 1"))
@@ -68,6 +72,11 @@ type Found struct {
 	Description *backups.Description `json:"description,omitempty"`
 	Disks       map[string]uint64    `json:"disks,omitempty"` // their sizes, by disks.Name
 	DataBytes   uint64               `json:"data_bytes,omitempty"`
+	// Storage has the named storage that a copy of each disk goes to, and Named the space that this takes besides DataBytes.
+	Storage map[string]string `json:"storage,omitempty"`
+	Named   space.Needs       `json:"named,omitempty"`
+	// Warnings are for the operator.
+	Warnings []string `json:"warnings,omitempty"`
 	// Reflink says that the disks can be cloned. DataBytes then counts only what is still copied.
 	Reflink bool `json:"reflink,omitempty"`
 	// FullCopyReason says why a guest's present disks can't.
@@ -76,8 +85,8 @@ type Found struct {
 	Memory      bool   `json:"memory,omitempty"`
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	// Restores and Snapshots are the room that the host has for each.
-	Restores  Room `json:"restores"`
-	Snapshots Room `json:"snapshots"`
+	Restores  space.Budget `json:"restores"`
+	Snapshots space.Budget `json:"snapshots"`
 
 	// Point is the ID of the backup or snapshot, and Points are those in a directory.
 	Point  string               `json:"point,omitempty"`
@@ -86,7 +95,7 @@ type Found struct {
 	KnowsPoints bool `json:"knows_points,omitempty"`
 	// Index is that of the Raft log after an Import.
 	Index uint64 `json:"index,omitempty"`
-	// Undo is the progress of an undo point.
+	// Undo is the progress of a subjob.
 	Undo hostinfo.DiskJob `json:"undo,omitzero"`
 }
 
@@ -130,12 +139,17 @@ func (f Found) Fits(s pact.Spec) (notes []string, err error) {
 	return notes, nil
 }
 
-// SnapshotBytes is the most that a snapshot of these disks takes.
-func (f Found) SnapshotBytes(o Order, s pact.Spec) uint64 {
+// Needs is the space that a copy of these disks takes, with so much saved memory. home is Restores or Snapshots.
+func (f Found) Needs(home space.Budget, memory uint64) space.Needs {
+	return space.Needs{{Budget: home, Bytes: f.DataBytes + memory}}.With(f.Named...)
+}
+
+// SnapshotNeeds is the most that a snapshot of these disks takes.
+func (f Found) SnapshotNeeds(o Order, s pact.Spec) space.Needs {
 	if o.Memory {
-		return f.DataBytes + s.MemoryBytes
+		return f.Needs(f.Snapshots, s.MemoryBytes)
 	}
-	return f.DataBytes
+	return f.Needs(f.Snapshots, 0)
 }
 
 // disksAlone is the way out where a snapshot's memory is of no use.
@@ -190,6 +204,7 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 	s.StartAfter = slices.DeleteFunc(s.StartAfter, func(guest string) bool { return !exists(guest) })
 	for i := range s.Disks {
 		d := &s.Disks[i]
+		d.Storage = f.Storage[disks.Name(s, s.DiskIndex(i))]
 		d.Grown, d.Since, d.Plug, d.SizeBytes = nil, 0, 0, max(d.SizeBytes, f.Disks[disks.Name(s, s.DiskIndex(i))]) // it may have grown while the backup began
 	}
 	if s.Identity.UUID = f.Description.UUID; !n.Same {
@@ -207,26 +222,6 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 		}
 	}
 	return s, nil
-}
-
-// Room is that of a file system.
-type Room struct {
-	Path       string `json:"path"`
-	FreeBytes  uint64 `json:"free_bytes"`
-	TotalBytes uint64 `json:"total_bytes"`
-}
-
-// Takes says why so many more bytes are too much.
-func (r Room) Takes(bytes uint64) error {
-	spared := hostinfo.Spared(r.TotalBytes)
-	if r.FreeBytes >= bytes+spared {
-		return nil
-	}
-	need := ""
-	if bytes > 0 {
-		need = fmt.Sprintf("about %s are needed, ", hosting.Size(bytes))
-	}
-	return fmt.Errorf("%s%s are free in %s, and %s are reserved for guests: free up disk space, for example by deleting snapshots", need, hosting.Size(r.FreeBytes), r.Path, hosting.Size(spared))
 }
 
 // Busy says that something has to wait for a job.

@@ -3,15 +3,12 @@ package restores
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
@@ -130,7 +127,9 @@ func (d *Desk) end(j *job, err error) {
 	} else if lost := j.now().LostRanges(); lost != nil {
 		detail["lost_ranges"], detail["lost_bytes"] = lost, lostBytes(lost)
 	}
-	d.p.Records.Note(kind, j.Guest, 0, detail)
+	if j.Kind != hostinfo.JobMoveDisk { // its task logs the outcome
+		d.p.Records.Note(kind, j.Guest, 0, detail)
+	}
 	index := d.p.Node.Applied()
 	j.set(func(t *hostinfo.DiskJob) {
 		if t.Done, t.Step, t.Index, j.ended = true, "", index, time.Now(); err != nil {
@@ -176,28 +175,6 @@ func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 		}
 	}()
 	return end
-}
-
-// RoomIn is the room for a directory in the state directory, which may not be there yet.
-func RoomIn(dir string) (Room, error) {
-	var st unix.Statfs_t
-	err := unix.Statfs(dir, &st)
-	if errors.Is(err, unix.ENOENT) {
-		err = unix.Statfs(filepath.Dir(dir), &st)
-	}
-	if err != nil {
-		return Room{}, fmt.Errorf("check the free space in %s: %w", dir, err)
-	}
-	return Room{Path: dir, FreeBytes: st.Bavail * uint64(st.Bsize), TotalBytes: st.Blocks * uint64(st.Bsize)}, nil
-}
-
-// full says that a job must not write any more into a directory.
-func full(dir string) error {
-	r, err := RoomIn(dir)
-	if err != nil {
-		return err
-	}
-	return r.Takes(0)
 }
 
 // fault records what nobody has asked for, and somebody should know.

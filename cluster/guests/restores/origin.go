@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
 
@@ -88,13 +89,15 @@ func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
 }
 
 // look finds out what an origin holds.
-func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
+func (d *Desk) look(ctx context.Context, order Order) (Found, error) {
+	from := order.From
 	f, err := tasks.UnlessHung(ctx, func() (f Found, err error) {
 		o, err := d.open(from)
 		if err != nil {
 			return f, err
 		}
 		defer o.close()
+		d.route(o, order)
 		f = o.Found
 		count, end := context.WithTimeout(ctx, countTime)
 		defer end()
@@ -103,20 +106,22 @@ func (d *Desk) look(ctx context.Context, from Origin) (Found, error) {
 			f.FullCopyReason = why.Error()
 		}
 		for name, disk := range o.disks {
-			if f.Reflink && disks.Shareable(name) {
-				continue
+			var n int64
+			if !f.Reflink || !disks.Shareable(name) {
+				n, err = backups.DataBytes(count, disk)
 			}
-			n, err := backups.DataBytes(count, disk)
 			if err != nil && count.Err() == nil {
 				d.reportDamage(ctx, from.Guest, o)
 				return f, err
 			}
-			f.DataBytes += uint64(n)
+			if err = d.count(&f, name, uint64(n)); err != nil {
+				return f, err
+			}
 		}
-		if f.Restores, err = RoomIn(disks.StagingDir(d.p.Config)); err != nil {
+		if f.Restores, err = space.Of(disks.StagingDir(d.p.Config)); err != nil {
 			return f, err
 		}
-		f.Snapshots, err = RoomIn(d.shelf.Dir())
+		f.Snapshots, err = space.Of(d.shelf.Dir())
 		return f, err
 	})
 	if err != nil && !errors.Is(err, refusal.ErrRefused) {
@@ -243,6 +248,7 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 		}
 	})
 	o.guest = a
+	o.routeTo(a.Spec)
 	for i, disk := range a.Spec.AllDisks() {
 		if disk.ReadOnly {
 			continue

@@ -34,9 +34,10 @@ func (d *Desk) MakePlanned(ctx context.Context, a *pact.Assignment) (n hostinfo.
 	if p.Memory && a.Mirrored {
 		o.Note = "disks only: the guest was mirrored"
 	}
-	f, err := d.look(ctx, o.From) // finding out by writing would take the guests' disk space again and again
+	f, err := d.look(ctx, o) // finding out by writing would take the guests' disk space again and again
 	if err == nil {
-		err = f.Snapshots.Takes(f.SnapshotBytes(o, a.Spec))
+		o.Needs = f.SnapshotNeeds(o, a.Spec)
+		err = o.Needs.Check()
 	}
 	if err != nil {
 		return n, err

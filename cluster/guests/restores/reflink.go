@@ -32,7 +32,17 @@ func (d *Desk) checkReflink(o *opened) error {
 		if raw.File != nil && raw.Local() == nil {
 			return errors.New("the source is in a backup directory")
 		}
-		for _, dir := range []string{d.shelf.Dir(), disks.StagingDir(d.p.Config)} {
+		dirs := []string{d.shelf.Dir(), disks.StagingDir(d.p.Config)}
+		if o.Storage[name] != "" {
+			dir, err := d.p.Config.StorageDir(o.Storage[name])
+			if err != nil {
+				return err
+			}
+			dirs = []string{dir}
+		} else if len(o.Storage) > 0 && !disks.Shareable(name) {
+			continue
+		}
+		for _, dir := range dirs {
 			if _, err := os.Stat(dir); err != nil {
 				dir = filepath.Dir(dir)
 			}
@@ -66,7 +76,7 @@ func (d *Desk) beginCapture(c *capture, dir string) (set *backups.Set, release f
 	a := c.began
 	from, err := d.openPresent(a)
 	if err == nil && d.checkReflink(from) == nil && c.process.Follows(link.BackupReflink) {
-		if set, err = beginReflink(dir, a, from); err == nil {
+		if set, err = d.beginReflink(dir, a, from); err == nil {
 			c.reflink = true
 			return set, from.close, nil
 		}
@@ -76,11 +86,11 @@ func (d *Desk) beginCapture(c *capture, dir string) (set *backups.Set, release f
 	if err == nil {
 		from.close()
 	}
-	set, err = beginSet(dir, a)
+	set, err = d.beginSet(dir, a)
 	return set, func() {}, err
 }
 
-func beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, error) {
+func (d *Desk) beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, error) {
 	sources := make([]backups.CloneSource, len(a.Spec.AllDisks()))
 	for i := range sources {
 		name := disks.Name(a.Spec, i)
@@ -90,6 +100,9 @@ func beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, er
 		}
 		sources[i] = backups.CloneSource{File: raw.Local(), Copy: !disks.Shareable(name)}
 	}
+	if err := d.placeSnapshot(dir, a, ".raw", func(series string) string { return backups.PartialName(series + ".raw") }); err != nil {
+		return nil, err
+	}
 	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		return nil, err
@@ -98,8 +111,11 @@ func beginReflink(dir string, a pact.Assignment, from *opened) (*backups.Set, er
 }
 
 // reflinkTo writes a reflink snapshot of a stopped guest.
-func (o *opened) reflinkTo(ctx context.Context, j *job, dir string) error {
+func (d *Desk) reflinkTo(ctx context.Context, j *job, o *opened, dir string) error {
 	a := o.guest
+	if err := d.placeSnapshot(dir, a, ".raw", func(series string) string { return series + ".raw" }); err != nil {
+		return err
+	}
 	j.step("cloning the disks")
 	err := o.each(j, a.Spec, func(i int, disk backups.Source, tell func(int64)) error {
 		return disks.Create(ctx, filepath.Join(dir, keeper.Series(a.Guest, a.Spec)[i]+".raw"), a.Spec, i, disk, tell)

@@ -43,15 +43,24 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 		return err
 	}
 	staged.Hosts = j.NewHosts
+	unclaim := func() {}
+	if !j.UsesReserve {
+		if unclaim, err = j.claim(ctx, j.Needs, staged.Dir()); err != nil {
+			return errors.Join(unchanged(err), staged.Remove())
+		}
+	}
 	end := j.watch(ctx, func() error {
-		_, _, err := d.target(j.Order)
-		return errors.Join(err, full(disks.StagingDir(d.p.Config)))
+		if _, _, err := d.target(j.Order); err != nil || j.UsesReserve {
+			return err
+		}
+		return full(staged.Dir())
 	})
 	err = d.stageWithUndo(ctx, j, func() error {
 		_, err := tasks.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
 		return err
 	})
 	end()
+	unclaim()
 	if err == nil || ctx.Err() != nil {
 		err = j.commit(ctx) // which says why it was stopped
 	}
@@ -105,6 +114,11 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 		return errDisksChanged // since the clone was planned
 	} else if err != nil {
 		return err
+	}
+	if from.routeTo(s); j.UsesReserve {
+		if err := d.checkReflink(from); err != nil {
+			return err
+		}
 	}
 	if err := d.verifySource(ctx, j, from); err != nil {
 		return suggestSalvage(err)

@@ -3,7 +3,6 @@ package restores
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -23,6 +22,9 @@ const whyTime = 10 * time.Second
 
 // Snapshots are those in this host's status.
 func (d *Desk) Snapshots() []hostinfo.Snapshot { return d.shelf.Report() }
+
+// Shelved are all snapshots on this host. The result is read-only.
+func (d *Desk) Shelved() []*snapshots.Entry { return d.shelf.All() }
 
 // AllSnapshots are those of one guest on this host.
 func (d *Desk) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
@@ -71,7 +73,12 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = snapshots.Discard(dir) }() // the next daemon removes what is left
+	release, err := j.claim(ctx, j.Needs, dir)
+	if err != nil {
+		return err
+	}
+	defer release()
 	n := hostinfo.Snapshot{Name: j.Snapshot, Guest: a.Guest, Created: a.Created, Note: j.Note, Planned: j.planned, Undo: j.undo}
 	if err = d.writeSnapshot(ctx, j, a, dir, &n); err == nil {
 		err = j.commit(ctx)
@@ -119,7 +126,10 @@ func (d *Desk) locations() (all []catalog.Location) {
 }
 
 // beginSet begins the backup of a guest in an empty directory of the daemon's own.
-func beginSet(dir string, a pact.Assignment) (*backups.Set, error) {
+func (d *Desk) beginSet(dir string, a pact.Assignment) (*backups.Set, error) {
+	if err := d.placeSnapshot(dir, a, ".qcow2", backups.PartialName); err != nil {
+		return nil, err
+	}
 	root, err := fsproxy.OpenLocal(dir)
 	if err != nil {
 		return nil, err
@@ -136,9 +146,9 @@ func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) (none rest
 	defer from.close()
 	defer j.watch(ctx, func() error { return full(dir) })()
 	if d.checkReflink(from) == nil {
-		return from.Description.Capture, from.reflinkTo(ctx, j, dir)
+		return from.Description.Capture, d.reflinkTo(ctx, j, from, dir)
 	}
-	set, err := beginSet(dir, from.guest)
+	set, err := d.beginSet(dir, from.guest)
 	if err != nil {
 		return none, err
 	}

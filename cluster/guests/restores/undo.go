@@ -19,8 +19,6 @@ import (
 const (
 	// UndoRetention is how long an undo point is kept, unless guests need its disk space.
 	UndoRetention = 24 * time.Hour
-	// undoLease is how long either host goes on without hearing from the other.
-	undoLease = 30 * time.Second
 )
 
 // Orders between the two hosts. Both are idempotent.
@@ -29,31 +27,12 @@ const (
 	discardUndo = "discard-undo"
 )
 
-// undoJob writes an undo point. It is part of the restore's DiskJob, and is not listed itself.
-type undoJob struct {
-	*job
-	lease *time.Timer
-}
-
 func undoName(restore string) string { return "undo-" + restore[:min(len(restore), 8)] }
 
 // saveUndo begins the undo point for a restore, or reports its progress.
 func (d *Desk) saveUndo(o Order) hostinfo.DiskJob {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.jobs[o.Guest].preempt(hostinfo.JobRestore)
-	if u, exists := d.undos[o.Guest]; exists && u.ID == o.ID {
-		u.lease.Reset(undoLease)
-		return u.now()
-	} else if exists {
-		u.stop(errors.New("another restore has begun"))
-	}
-	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())
 	o.Kind, o.Snapshot, o.Note, o.undo = hostinfo.JobSnapshot, undoName(o.ID), "the disks that a restore replaced", true
-	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{Kind: hostinfo.JobRestore, Host: d.p.Config.Name, Guest: o.Guest}}
-	d.undos[o.Guest] = undoJob{j, time.AfterFunc(undoLease, func() { stop(errors.New("the restore was abandoned")) })}
-	d.p.Tasks.Begin(func() {
-		defer stop(nil)
+	return d.runSubjob(o, hostinfo.JobRestore, func(ctx context.Context, j *job) error {
 		defer j.watch(ctx, func() error { return d.staysStopped(o.Guest) })()
 		_, err := d.find(o.Guest, o.Snapshot) // an earlier daemon may have finished it
 		if err != nil {
@@ -62,26 +41,16 @@ func (d *Desk) saveUndo(o Order) hostinfo.DiskJob {
 		if err == nil {
 			d.p.Records.Note(audit.GuestSnapshot, o.Guest, 0, map[string]any{"what": "saved before a restore", "snapshot": o.Snapshot})
 		}
-		j.set(func(t *hostinfo.DiskJob) {
-			if t.Done = true; err != nil {
-				t.Error = err.Error()
-			}
-		})
+		return err
 	})
-	return j.now()
 }
 
 // discardUndo removes the undo point of a restore that has failed.
 func (d *Desk) discardUndo(ctx context.Context, o Order) error {
-	d.mu.Lock()
-	u, exists := d.undos[o.Guest]
-	d.mu.Unlock()
-	if !exists || u.ID != o.ID {
+	if !d.stopSubjob(ctx, o) {
 		return nil
 	}
-	for u.stop(ErrCancelled); !u.now().Done && throttle.Sleep(ctx, watchEvery/10); {
-	}
-	if n, err := d.find(o.Guest, u.Snapshot); err == nil {
+	if n, err := d.find(o.Guest, undoName(o.ID)); err == nil {
 		return d.remove(ctx, n, deleted)
 	}
 	return nil
@@ -91,7 +60,7 @@ func (d *Desk) discardUndo(ctx context.Context, o Order) error {
 func (d *Desk) askUndoHost(ctx context.Context, j *job, kind string) (Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	return d.Give(ctx, j.UndoHost, Order{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, held: true})
+	return d.Give(ctx, j.UndoHost, Order{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, Needs: j.UndoNeeds, held: true})
 }
 
 // awaitUndo has the undo point of a restore written, and stops the restore if that fails. staged says whether the
@@ -100,7 +69,7 @@ func (d *Desk) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
 	for heard := time.Now(); ; {
 		f, err := d.askUndoHost(ctx, j, saveUndo)
 		switch {
-		case err != nil && time.Since(heard) < undoLease:
+		case err != nil && time.Since(heard) < subjobLease:
 		case err != nil || f.Undo.Error != "":
 			j.stop(fmt.Errorf("the current disks can't be saved on %s (--no-undo restores without saving them): %w", j.UndoHost, cmp.Or(err, errors.New(f.Undo.Error))))
 		case f.Undo.Done:

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
 	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // aheadFile names the disks that are in a guest's directory only because its replica is to move here, one a line. It is written before they are made,
@@ -140,7 +141,7 @@ func removeAll(dir string, which func(name string) bool) error {
 		if !which(e.Name()) {
 			continue
 		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+		if err := volume.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,7 @@ import (
 // Device returns the block device that disk i of Spec.AllDisks is on, and why the guest can't have it; nil: the disk is a file, or will be.
 func Device(cfg *config.Config, guest string, s pact.Spec, i int) (*blockdev.Device, error) {
 	disk, path := s.AllDisks()[i], Path(cfg.GuestDir(guest), s, i)
-	d, err := blockdev.Find(path)
+	d, err := findDevice(path)
 	if err != nil {
 		return nil, err
 	}

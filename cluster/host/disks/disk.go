@@ -27,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // The daemon's notes in a guest's directory hold a number each.
@@ -189,14 +190,14 @@ func readMark(disk string) plan.Disk {
 	case err != nil:
 		return plan.Disk{Unread: err.Error()}
 	}
-	device, err := blockdev.Find(disk)
+	device, err := findDevice(disk)
 	if err == nil {
 		err = blockdev.Same(disk, m.Device, device)
 	}
 	if err != nil {
 		return plan.Disk{Unread: err.Error()}
 	}
-	if _, err := os.Stat(disk); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(disk); errors.Is(err, fs.ErrNotExist) || vacant(disk) {
 		return forbidden // the mark speaks of a file that is gone
 	} else if err != nil {
 		return plan.Disk{Unread: err.Error()}
@@ -300,6 +301,11 @@ func Prepare(cfg *config.Config, a pact.Assignment) error {
 		if err := clearPlace(Path(dir, a.Spec, i), d); err != nil {
 			return err
 		}
+		if path := Path(dir, a.Spec, i); vacant(path) {
+			if err := volume.Remove(path); err != nil {
+				return err
+			}
+		}
 		if device, err := Device(cfg, a.Guest, a.Spec, i); err != nil {
 			return fmt.Errorf("disk %d: %w", number, err)
 		} else if device != nil {
@@ -396,7 +402,7 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, trialFile)); err == nil {
-		if err := os.RemoveAll(dir); err != nil {
+		if err := volume.RemoveAll(dir); err != nil {
 			return fmt.Errorf("remove the disks of the test guest %s: %w", guest, err)
 		}
 		return nil
@@ -421,5 +427,8 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 	if err != nil {
 		return fmt.Errorf("move the disks of the deleted guest %s to %s: %w", guest, aside, err)
 	}
+	// After an error the volumes stay where they are, and the links still lead to them.
+	_ = CleanMoves(to)
+	_ = volume.SetAside(to, filepath.Base(to))
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // An image is a disk file that an operator has put into a guest's directory for its first start: it holds data, and no guest has written to it.
@@ -52,7 +53,9 @@ func Images(cfg *config.Config, guest string, s pact.Spec) (list []string, err e
 // hasData says whether a file holds anything but holes. One that is not there does not.
 func hasData(path string) (bool, error) {
 	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	if v, owns := volume.Of(path); owns && errors.Is(err, fs.ErrNotExist) {
+		return false, volume.CheckMounted(v.Root)
+	} else if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {

@@ -9,18 +9,33 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
 // number has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
-func OpenNew(dir string, number int, d pact.DiskSpec) (*os.File, error) {
+func OpenNew(cfg *config.Config, guest string, number int, d pact.DiskSpec) (*os.File, error) {
+	dir := cfg.GuestDir(guest)
 	path := ownPath(dir, number)
 	if err := clearForNew(path, d); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
+	if _, err := os.Lstat(path); err == nil && (vacant(path) || cfg.StorageOf(path) != d.StorageName()) { // an earlier disk's, and empty
+		if err := volume.Remove(path); err != nil {
+			return nil, err
+		}
+	}
+	if err := allocate(cfg, guest, path, d); err != nil {
+		return nil, err
+	}
+	flags := os.O_RDWR | os.O_CREATE | unix.O_NOFOLLOW
+	if _, owns := volume.Of(path); owns {
+		flags = os.O_RDWR
+	}
+	f, err := os.OpenFile(path, flags, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +53,7 @@ func clearForNew(path string, d pact.DiskSpec) error {
 	info, err := os.Lstat(path)
 	data := false
 	if err == nil {
-		if !info.Mode().IsRegular() {
+		if _, owns := volume.Of(path); !owns && !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is a link or a device, which the guest gets at its next start; or remove it", path)
 		}
 		if err = notPlanted(path, info); err == nil {

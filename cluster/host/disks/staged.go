@@ -20,6 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
@@ -39,6 +40,7 @@ func Changes(dir string) string { return filepath.Join(dir, changesFile) }
 
 // Staged are the disks of one restore.
 type Staged struct {
+	cfg *config.Config
 	dir string
 	// Command is what the cluster has to decide.
 	Command pact.Command `json:"command"`
@@ -59,7 +61,7 @@ func Name(s pact.Spec, i int) string { return strings.TrimSuffix(Path("", s, i),
 
 // Stage begins the disks of a restore. c.ID has to be fit for the name of a file.
 func Stage(cfg *config.Config, c pact.Command) (*Staged, error) {
-	s := &Staged{dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
+	s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
 	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for the restored disks: %w", err)
 	}
@@ -81,10 +83,10 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 		if !named || !pact.ValidGuestName(guest) {
 			continue // such as lost+found
 		}
-		s := &Staged{dir: filepath.Join(StagingDir(cfg), e.Name()), Command: pact.Command{Guest: guest, ID: id}}
+		s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), e.Name()), Command: pact.Command{Guest: guest, ID: id}}
 		b, failed := os.ReadFile(filepath.Join(s.dir, orderFile))
 		if errors.Is(failed, fs.ErrNotExist) {
-			failed = os.RemoveAll(s.dir)
+			failed = volume.RemoveAll(s.dir)
 		} else if failed == nil {
 			failed = json.Unmarshal(b, s)
 		}
@@ -97,20 +99,34 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 	return all, err
 }
 
+// Dir has the staged disks.
+func (s *Staged) Dir() string { return s.dir }
+
 // Write makes disk i of spec.AllDisks from a source. Behind the source's end it has zeros.
 func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
 	path := Path(s.dir, spec, i)
 	s.Files = append(s.Files, filepath.Base(path))
+	if err := NewVolume(s.cfg, path, spec.AllDisks()[i], guestVolume(s.Command.Guest, path)); err != nil {
+		return err
+	}
 	return Create(ctx, path, spec, i, from, tell)
 }
 
 // Create writes disk i of spec.AllDisks to a new file, durably, as a reflink if possible.
 func Create(ctx context.Context, path string, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := createFile(path)
 	if err != nil {
 		return err
 	}
 	return errors.Join(fill(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, tell), f.Close())
+}
+
+// createFile opens a new file, or the one that NewVolume has made.
+func createFile(path string) (*os.File, error) {
+	if _, owns := volume.Of(path); owns {
+		return os.OpenFile(path, os.O_WRONLY, 0)
+	}
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
 // Shareable reports whether a disk, given by its Name or file, may share blocks. That of the firmware may not: it is
@@ -162,7 +178,7 @@ func (s *Staged) Remove() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.RemoveAll(s.dir)
+	return volume.RemoveAll(s.dir)
 }
 
 // Wanted says whether the cluster has decided that a guest gets these disks.
@@ -235,7 +251,7 @@ func (s *Staged) mark(dir, state string) error {
 		if state != "current" {
 			m.Term, m.Since = 0, s.Term
 		}
-		device, err := blockdev.Find(path)
+		device, err := findDevice(path)
 		if err != nil {
 			return err
 		}
@@ -253,21 +269,31 @@ func (s *Staged) mark(dir, state string) error {
 	return nil
 }
 
-// replace puts a staged disk in the place of a guest's. One that is a link, or on another file system, is overwritten.
+// replace puts a staged disk in the place of a guest's. One that is an operator's link, or on another file system, is overwritten.
 func replace(ctx context.Context, staged, disk string, tell func(done, all int64)) error {
-	from, err := os.Open(staged)
-	if errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return nil // an earlier attempt has moved it
 	}
+	from, err := os.Open(staged)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+	next, isVolume := volume.Of(staged)
+	current, wasVolume := volume.Of(disk)
+	if wasVolume && current != next {
+		if err := volume.Remove(disk); err != nil {
+			return err
+		}
+	}
 	old, err := ours(disk)
 	if err != nil {
 		return err
 	}
-	if old == nil || old.Mode().IsRegular() {
+	if old == nil || old.Mode().IsRegular() || wasVolume {
+		if isVolume {
+			return replaceVolume(staged, disk, next)
+		}
 		if err := durable.Rename(staged, disk); !errors.Is(err, syscall.EXDEV) {
 			return err
 		}
@@ -361,7 +387,7 @@ func Open(cfg *config.Config, a pact.Assignment, i int) (backups.Raw, error) {
 	if _, err := parseMark(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
 		return raw, nil // of an earlier disk of the same number
 	}
-	if info, err := ours(path); err != nil || info == nil {
+	if info, err := ours(path); err != nil || info == nil || vacant(path) && readMark(path).State == "" {
 		return raw, err
 	}
 	f, err := os.Open(path)

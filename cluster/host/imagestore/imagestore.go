@@ -4,6 +4,7 @@
 package imagestore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -19,8 +20,8 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 const (
@@ -32,50 +33,38 @@ const (
 // ErrChecksum says that content differs from its checksum.
 var ErrChecksum = errors.New("checksum mismatch")
 
-// Space is the disk space of the store's file system.
-type Space struct {
-	Free     uint64
-	Reserved uint64 // the part of Free that images must not take
-}
-
 // Store is a directory of images.
 type Store struct {
-	dir   string
-	space func() (Space, error)
+	dir     string
+	reserve uint64
 
-	mu       sync.Mutex
-	incoming int64          // bytes that running writes have yet to write
-	pins     map[string]int // files that Sweep leaves alone
+	mu   sync.Mutex
+	pins map[string]int // files that Sweep leaves alone
 }
 
-// New returns the store in dir, which is created by the first write.
-func New(dir string, space func() (Space, error)) *Store {
-	return &Store{dir: dir, space: space, pins: map[string]int{}}
+// New returns the store in dir, which is created by the first write. A reserve other than 0 replaces the file system's.
+func New(dir string, reserve uint64) *Store {
+	return &Store{dir: dir, reserve: reserve, pins: map[string]int{}}
 }
 
 // Path is the file of an image.
 func (s *Store) Path(sum string) string { return filepath.Join(s.dir, sum) }
 
-// Fits checks that size more bytes, beside the running writes, leave the reserved space free.
+// Fits checks that the budget has size more bytes.
 func (s *Store) Fits(size int64) error {
-	space, err := s.space()
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	needed := uint64(size + s.incoming)
-	s.mu.Unlock()
-	if space.Free >= needed && space.Free-needed >= space.Reserved {
-		return nil
-	}
-	return fmt.Errorf("%w: not enough disk space in %s: %s are missing, because %s are free and %s are reserved for guests. Free up disk space, or set image_reserve_mib under [files]",
-		refusal.ErrRefused, s.dir, plain.Size(needed+space.Reserved-space.Free), plain.Size(space.Free), plain.Size(space.Reserved))
+	b, err := space.Of(s.dir)
+	return cmp.Or(err, s.fits(b, size))
 }
 
-func (s *Store) expect(bytes int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.incoming += bytes
+func (s *Store) fits(b space.Budget, size int64) error {
+	err := b.Leaves(uint64(size), cmp.Or(s.reserve, space.Reserve(b.TotalBytes)))
+	if err == nil {
+		return nil
+	}
+	if s.reserve != 0 {
+		err = fmt.Errorf("%w, or lower image_reserve_mib under [files]", err)
+	}
+	return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
 }
 
 // Write stores size bytes of r. want is their checksum, or empty. Sweep keeps the file until unpin is called.
@@ -107,8 +96,11 @@ func (s *Store) Write(ctx context.Context, r io.Reader, size int64, want string)
 
 func (s *Store) fill(ctx context.Context, f *os.File, r io.Reader, size int64) (sum string, err error) {
 	left, nextCheck := size, size
-	s.expect(left)
-	defer func() { s.expect(-left) }()
+	claim, err := space.Open(s.dir)
+	if err != nil {
+		return "", err
+	}
+	defer claim.Close()
 	var flusher durable.Flusher
 	hash, buffer := sha256.New(), make([]byte, bufferBytes)
 	for left > 0 {
@@ -116,7 +108,7 @@ func (s *Store) fill(ctx context.Context, f *os.File, r io.Reader, size int64) (
 			return "", err
 		}
 		if left <= nextCheck {
-			if err := s.Fits(0); err != nil {
+			if err := claim.TakeIf(uint64(left), func(b space.Budget) error { return s.fits(b, left) }); err != nil {
 				return "", err
 			}
 			nextCheck -= recheckBytes
@@ -130,7 +122,7 @@ func (s *Store) fill(ctx context.Context, f *os.File, r io.Reader, size int64) (
 		}
 		hash.Write(buffer[:n])
 		left -= int64(n)
-		s.expect(-int64(n))
+		claim.Set(uint64(left))
 		if err := flusher.Wrote(f, n); err != nil {
 			return "", err
 		}

@@ -31,6 +31,9 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 			return nil, err
 		}
 	}
+	if err := disks.Allocate(h.Config, a); err != nil {
+		return nil, err
+	}
 	taps, err := taps.Prepare(h.Config, a)
 	if err != nil {
 		return nil, err

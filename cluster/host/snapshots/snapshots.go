@@ -4,7 +4,8 @@
 //	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
 //	    memory.img  memory.sum         if it has the guest's memory
 //
-// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images.
+// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images. The files of disks on
+// named storage are links to volumes there.
 //
 // Invariants. No snapshot needs another one's files, or the guest's. Its directory has its name only while it is whole and durable.
 package snapshots
@@ -29,6 +30,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 const (
@@ -44,7 +47,9 @@ func Frequent(n hostinfo.Snapshot) bool { return n.Planned && n.Reflink && !n.Me
 // Entry is a snapshot with its directory. It never changes.
 type Entry struct {
 	hostinfo.Snapshot
-	Dir string
+	Dir string `json:"-"`
+	// VolumeBytes is the part of Bytes that is in each storage directory.
+	VolumeBytes map[string]uint64 `json:"volume_bytes,omitempty"`
 }
 
 const (
@@ -75,7 +80,7 @@ func Open(host, stateDir string) (*Shelf, error) {
 	for _, g := range guests {
 		dir := filepath.Join(s.dir, g.Name())
 		if strings.HasPrefix(g.Name(), partial) {
-			err = errors.Join(err, os.RemoveAll(dir))
+			err = errors.Join(err, Discard(dir))
 			continue
 		}
 		names, failed := os.ReadDir(dir)
@@ -89,12 +94,12 @@ func Open(host, stateDir string) (*Shelf, error) {
 }
 
 func (s *Shelf) load(dir string) error {
-	var n hostinfo.Snapshot
+	var n Entry
 	b, err := os.ReadFile(filepath.Join(dir, noteFile))
 	if err == nil {
 		err = json.Unmarshal(b, &n)
 	}
-	if err == nil && s.Path(n) != dir {
+	if err == nil && s.Path(n.Snapshot) != dir {
 		err = errors.New("it was moved there")
 	}
 	if err != nil {
@@ -104,16 +109,16 @@ func (s *Shelf) load(dir string) error {
 	return nil
 }
 
-func (s *Shelf) entry(n hostinfo.Snapshot) *Entry {
-	n.Host = s.host
-	return &Entry{n, s.Path(n)}
+func (s *Shelf) entry(n Entry) *Entry {
+	n.Host, n.Dir = s.host, s.Path(n.Snapshot)
+	return &n
 }
 
 func compareEntries(a, b *Entry) int {
 	return cmp.Or(cmp.Compare(a.Guest, b.Guest), a.Time.Compare(b.Time))
 }
 
-func (s *Shelf) add(n hostinfo.Snapshot) {
+func (s *Shelf) add(n Entry) {
 	e := s.entry(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,17 +190,25 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 	if err != nil {
 		return n, err
 	}
+	e := Entry{VolumeBytes: map[string]uint64{}}
 	for _, f := range files {
 		n.Reflink = n.Reflink || f.Name() == manifestFile
-		if info, err := f.Info(); err != nil {
+		path := filepath.Join(dir, f.Name())
+		info, err := os.Stat(path)
+		if err != nil {
 			return n, err
-		} else if st, ok := info.Sys().(*syscall.Stat_t); ok && strings.HasSuffix(f.Name(), ".raw") && disks.Shareable(f.Name()) {
-			n.SharedBytes += uint64(st.Blocks) * 512
-		} else if ok {
-			n.Bytes += uint64(st.Blocks) * 512
+		}
+		if strings.HasSuffix(path, ".raw") && disks.Shareable(path) {
+			n.SharedBytes += space.Allocated(info)
+			continue
+		}
+		n.Bytes += space.Allocated(info)
+		if v, owns := volume.Of(path); owns {
+			e.VolumeBytes[v.Root] += space.Allocated(info)
 		}
 	}
-	b, err := json.Marshal(n)
+	e.Snapshot = n
+	b, err := json.Marshal(e)
 	if err == nil {
 		err = durable.WriteFile(filepath.Join(dir, noteFile), b, 0o600)
 	}
@@ -208,7 +221,7 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 	if err != nil {
 		return n, fmt.Errorf("save the snapshot %s: %w", n.Name, err)
 	}
-	s.add(n)
+	s.add(e)
 	return n, nil
 }
 
@@ -216,7 +229,7 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 func (s *Shelf) Extend(e *Entry, expires time.Time) error {
 	next := *e
 	next.Expires = expires
-	b, err := json.Marshal(next.Snapshot)
+	b, err := json.Marshal(next)
 	if err == nil {
 		err = durable.WriteFile(filepath.Join(e.Dir, noteFile), b, 0o600)
 	}
@@ -253,15 +266,19 @@ func Discard(dir string) error {
 	}
 }
 
-// remove is os.RemoveAll that frees reflinked disks gradually.
+// remove is volume.RemoveAll that frees reflinked disks gradually.
 func remove(dir string) error {
 	files, _ := fs.Glob(os.DirFS(dir), "*.raw")
 	for _, name := range files {
-		if f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
+		path := filepath.Join(dir, name)
+		if v, owns := volume.Of(path); owns {
+			path = v.Path()
+		}
+		if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
 			defer reflink.Release(f)
 		}
 	}
-	return os.RemoveAll(dir)
+	return volume.RemoveAll(dir)
 }
 
 // SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no
@@ -276,7 +293,10 @@ func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return s.move(n, filepath.Join(dir, n.Name))
+	if err := s.move(n, filepath.Join(dir, n.Name)); err != nil {
+		return err
+	}
+	return volume.SetAside(filepath.Join(dir, n.Name), filepath.Base(dir))
 }
 
 // move takes a snapshot off the shelf. Somebody may have removed it by hand.

@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // A reflink snapshot gets its checksums when it is first verified. Blocks that it shares with a verified snapshot, the
@@ -160,6 +163,9 @@ func (v *verifier) record() error {
 // replace writes a file atomically. If a crash loses it, the verification is repeated.
 func (v *verifier) replace(name string, write func(fsproxy.File) error) error {
 	_ = v.dir.Remove(name + partial)
+	if err := v.placeSums(name); err != nil {
+		return err
+	}
 	f, err := v.dir.OpenFile(name+partial, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -171,6 +177,26 @@ func (v *verifier) replace(name string, write func(fsproxy.File) error) error {
 	return v.dir.Rename(name+partial, name)
 }
 
+// placeSums puts a new checksum file on its disk's storage, where it can share blocks with that of the base.
+func (v *verifier) placeSums(name string) error {
+	disk, isSums := strings.CutSuffix(name, sumsSuffix)
+	if _, remote := v.dir.(*fsproxy.Remote); remote || !isSums {
+		return nil
+	}
+	sums, owns := volume.Of(filepath.Join(v.dir.Name(), disk))
+	if !owns {
+		return nil
+	}
+	sums.Name = name
+	return volume.Create(filepath.Join(v.dir.Name(), name+partial), sums)
+}
+
+// sameStorage reports whether the extents of two files can be compared. The disk may have moved between two snapshots.
+func sameStorage(a, b *os.File) bool {
+	var x, y unix.Stat_t
+	return a != nil && b != nil && unix.Fstat(int(a.Fd()), &x) == nil && unix.Fstat(int(b.Fd()), &y) == nil && x.Dev == y.Dev
+}
+
 func (v *verifier) verifyDisk(name string) error {
 	d, file := diskCheck{verifier: v, name: name, disk: v.Disks[name]}, v.file(name)+sumsSuffix
 	fsproxy.Fadvise(d.disk.File, 0, 0, unix.FADV_DONTNEED) // read from the medium
@@ -179,7 +205,7 @@ func (v *verifier) verifyDisk(name string) error {
 	defer fsproxy.Fadvise(d.disk.File, 0, 0, unix.FADV_NORMAL)
 	var err error
 	var baseSums fsproxy.File
-	if v.base != nil && v.base.Disks[name].Local() != nil && d.disk.Local() != nil && !v.Suspect() {
+	if v.base != nil && sameStorage(v.base.Disks[name].Local(), d.disk.Local()) && !v.Suspect() {
 		if baseSums, _, err = v.base.openFile(file); err == nil { // without them everything is read
 			defer baseSums.Close()
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 const (
@@ -35,6 +36,8 @@ type Place struct {
 	Use  string // for people
 	// Rests says that nobody writes to it: a host may have the disks of very many guests that do not run.
 	Rests bool
+	// Storage says that it is a storage directory, which counts only while it is mounted.
+	Storage bool
 }
 
 // found is the kernel's answer about the file system of a place.
@@ -107,6 +110,9 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 		waits++
 		go func() {
 			f, err := findRoom(p.Path)
+			if err == nil && p.Storage {
+				err = volume.CheckMounted(p.Path)
+			}
 			r.mu.Lock()
 			delete(r.asked, p)
 			if delete(r.known, p); err == nil {

@@ -8,9 +8,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // missedSnapshot tells of a guest whose schedule does not bring what it should.
@@ -46,29 +48,56 @@ func snapshotRoom(hosts map[string]peers.HostInfo, guests []picture.Guest) (foun
 		for _, n := range h.Snapshots {
 			taken += n.Bytes
 		}
-		if len(h.FileSystems) == 0 {
-			continue
+		for i, f := range h.FileSystems {
+			alarm, where, here := alarms.Alarm{Code: alarms.SnapshotsFill, Host: name}, name, snapshotBytesOn(h, i, taken)
+			coming := next[name]
+			if i > 0 {
+				alarm.Subject, where, coming = f.Path, name+" in "+f.Path, 0
+			}
+			if taken > 0 { // they will be spread like the present ones
+				coming = uint64(float64(next[name]) * float64(here) / float64(taken))
+			}
+			if text := snapshotsFill(f, where, here, coming); text != "" {
+				found = append(found, raise(alarm, text, "delete snapshots, shorten their retention, or enlarge the file system"))
+			}
 		}
-		state := h.FileSystems[0]
-		if taken+next[name]+state.SharedBytes < hostinfo.LittleRoom { // so little is not what fills it
-			continue
-		}
-		if state.FreeBytes >= next[name]+state.SharedBytes+2*hostinfo.Spared(state.TotalBytes) {
-			continue
-		}
-		text := fmt.Sprintf("snapshots use %.1f GiB on %s, where %.1f GiB are left", float64(taken)/(1<<30), name, float64(state.FreeBytes)/(1<<30))
-		if state.SharedBytes > taken {
-			text = fmt.Sprintf("%.1f GiB are left on %s", float64(state.FreeBytes)/(1<<30), name)
-		}
-		if state.SharedBytes > 0 {
-			text += fmt.Sprintf(", and guests need %.1f GiB to overwrite the blocks that they share with snapshots or clones", float64(state.SharedBytes)/(1<<30))
-		}
-		if next[name] > 0 {
-			text += fmt.Sprintf(", and the next scheduled ones need about %.1f GiB", float64(next[name])/(1<<30))
-		}
-		found = append(found, raise(alarms.Alarm{Code: alarms.SnapshotsFill, Host: name}, text, "delete snapshots, shorten their retention, or enlarge the file system"))
 	}
 	return found
+}
+
+// snapshotBytesOn is the part of all that snapshots take which is on file system i of a host.
+func snapshotBytesOn(h peers.HostInfo, i int, all uint64) (here uint64) {
+	for _, s := range h.Storage {
+		if slices.Contains(h.FileSystems[i].For, "storage "+s.Name) {
+			here += s.SnapshotBytes
+		} else if s.Name != pact.DefaultStorage {
+			all -= min(all, s.SnapshotBytes)
+		}
+	}
+	if i == 0 {
+		return all
+	}
+	return here
+}
+
+func snapshotsFill(f hostinfo.FileSystem, where string, taken, next uint64) string {
+	if taken+next+f.SharedBytes < hostinfo.LittleRoom { // so little is not what fills it
+		return ""
+	}
+	if f.FreeBytes >= next+f.SharedBytes+2*space.Reserve(f.TotalBytes) {
+		return ""
+	}
+	text := fmt.Sprintf("snapshots use %.1f GiB on %s, where %.1f GiB are left", float64(taken)/(1<<30), where, float64(f.FreeBytes)/(1<<30))
+	if f.SharedBytes > taken {
+		text = fmt.Sprintf("%.1f GiB are left on %s", float64(f.FreeBytes)/(1<<30), where)
+	}
+	if f.SharedBytes > 0 {
+		text += fmt.Sprintf(", and guests need %.1f GiB to overwrite the blocks that they share with snapshots or clones", float64(f.SharedBytes)/(1<<30))
+	}
+	if next > 0 {
+		text += fmt.Sprintf(", and the next scheduled ones need about %.1f GiB", float64(next)/(1<<30))
+	}
+	return text
 }
 
 // lastPlanned is the room that the newest snapshot of a schedule takes.

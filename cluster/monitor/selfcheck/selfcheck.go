@@ -59,6 +59,8 @@ type Parts struct {
 	Seals func() []alarms.Trouble
 	// Keys are the troubles with encryption keys; may be nil.
 	Keys func() []alarms.Trouble
+	// Storage are the troubles with named storage; may be nil.
+	Storage func() []alarms.Trouble
 	// Busy says what of this host is nearly all in use; may be nil.
 	Busy func() []alarms.Trouble
 }
@@ -108,14 +110,10 @@ func (c *Check) watch() {
 func (c *Check) look() []alarms.Trouble {
 	degraded, _ := c.degraded.Get()
 	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles(), degraded)
-	if c.p.Seals != nil {
-		seen = append(seen, c.p.Seals()...)
-	}
-	if c.p.Keys != nil {
-		seen = append(seen, c.p.Keys()...)
-	}
-	if c.p.Busy != nil {
-		seen = append(seen, c.p.Busy()...)
+	for _, more := range []func() []alarms.Trouble{c.p.Seals, c.p.Keys, c.p.Busy, c.p.Storage} {
+		if more != nil {
+			seen = append(seen, more()...)
+		}
 	}
 	add := func(code, subject, text string) {
 		if text != "" {

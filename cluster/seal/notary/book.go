@@ -21,6 +21,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/seal"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 const (
@@ -388,12 +389,11 @@ func (w *writer) open() (err error) {
 
 func (w *writer) room() error {
 	w.looked = w.s.end.offset
-	var st unix.Statfs_t
-	if err := unix.Fstatfs(int(w.f.Fd()), &st); err != nil {
-		return fmt.Errorf("check the free space in %s: %w", w.dir, err)
+	b, err := space.OfFile(w.f)
+	if err != nil {
+		return err
 	}
-	block := uint64(st.Bsize)
-	if reserve := min(st.Blocks*block/20, reserveMax); st.Bavail*block < reserve {
+	if reserve := space.Floor(b.TotalBytes); b.FreeBytes < reserve {
 		return fmt.Errorf("less than %d MiB are free in %s, which are reserved for the cluster and its guests", reserve>>20, filepath.Dir(w.dir))
 	}
 	return nil

@@ -55,9 +55,6 @@ type File interface {
 
 type localDir struct{ *os.Root }
 
-// OpenLocal opens a directory in this process.
-func OpenLocal(path string) (Dir, error) { return Local(os.OpenRoot(path)) }
-
 // Local wraps the result of opening an os.Root.
 func Local(root *os.Root, err error) (Dir, error) {
 	if err != nil {

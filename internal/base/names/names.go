@@ -49,6 +49,9 @@ var (
 	site = rule{
 		what: "a site's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "north",
 	}
+	storage = rule{
+		what: "a storage name", form: user.form, most: 32, inside: user.inside, ends: true, example: "bulk",
+	}
 	label = rule{
 		what: "a host's label or room", form: user.form, most: user.most, inside: user.inside, ends: true, example: "north",
 	}
@@ -101,6 +104,9 @@ func Machine(name string) error { return machine.check(name) }
 
 // Site says why a name can't be that of another site.
 func Site(name string) error { return site.check(name) }
+
+// Storage checks the name of a storage directory.
+func Storage(name string) error { return storage.check(name) }
 
 // Label says why a text can't be a label of a host, or the name of its room.
 func Label(name string) error { return label.check(name) }

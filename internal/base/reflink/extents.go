@@ -11,7 +11,8 @@ import (
 
 // From linux/fiemap.h.
 const (
-	ioctlFiemap = 0xc020660b
+	// IoctlFiemap lists the extents of a file.
+	IoctlFiemap = 0xc020660b
 
 	flagLast      = 0x1
 	flagEncoded   = 0x8 // compressed
@@ -36,7 +37,7 @@ func extents(f *os.File, offset, end int64) ([]extent, error) {
 		_, mapped, count, _ uint32
 		extents             [pieceExtents]extent
 	}{start: offset, length: end - offset, count: pieceExtents}
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(&m))); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), IoctlFiemap, uintptr(unsafe.Pointer(&m))); errno != 0 {
 		return nil, fmt.Errorf("list the extents of %s: %w", f.Name(), errno)
 	}
 	return m.extents[:m.mapped], nil
@@ -67,9 +68,12 @@ func (c *cursor) at(offset int64) extent {
 }
 
 // SharedBytes returns how much of a file's first size bytes is shared, and so needs new space when it is overwritten.
-func SharedBytes(f *os.File, size int64) (shared int64, err error) {
-	c := cursor{file: f, size: size}
-	for at := int64(0); at < size; {
+func SharedBytes(f *os.File, size int64) (int64, error) { return SharedIn(f, 0, size) }
+
+// SharedIn is SharedBytes for the extents that overlap [offset, end).
+func SharedIn(f *os.File, offset, end int64) (shared int64, err error) {
+	c := cursor{file: f, size: end}
+	for at := offset; at < end; {
 		e := c.at(at)
 		if e.flags&flagShared != 0 {
 			shared += e.end() - at

@@ -54,7 +54,7 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
 		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
-			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Operator: q.Operator,
+			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Storage: q.Storage, Operator: q.Operator,
 			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point, Salvage: q.Salvage},
 		}})
 	}
@@ -79,7 +79,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 		return nil, err
 	}
 	*answer = console.DiskJobBegun{
-		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs, FreeBytes: p.Room.FreeBytes,
+		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs.Largest().Bytes, FreeBytes: p.Needs.Largest().FreeBytes,
 		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes,
 		Reflink: p.Found.Reflink, FullCopyReason: p.Found.FullCopyReason,
 	}
@@ -178,7 +178,7 @@ func (s *Server) diskJobs(r *http.Request) (any, error) {
 }
 
 var CancelDiskJob = declare(Declaration{
-	Name: "cancel-disk-job", Route: "POST /api/v1/guests/{name}/cancel", Summary: "Cancel a restore, revert, clone or snapshot",
+	Name: "cancel-disk-job", Route: "POST /api/v1/guests/{name}/cancel", Summary: "Cancel a restore, revert, clone, snapshot or disk move",
 	Roles: admins, anyGuest: true,
 	Audit: logged("cancel", "cancelled", "the disk job of {guest}[ ({job})]", 0),
 }, func(c *call, q *console.CancelRequest, j *console.DiskJob) (_ action, err error) {

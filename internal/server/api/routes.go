@@ -89,6 +89,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Encryption]("/api/v1/encryption", everyUser, s.encryption, "List the encryption keys and the hosts that lack them"),
 		get[console.Holds]("/api/v1/holds", everyUser, s.holds, "List the holds on restore points"),
 		get[[]console.BackupPolicyStatus]("/api/v1/backup-policies", everyUser, s.backupPolicies, "List the backup policies in order of precedence"),
+		get[console.StorageList]("/api/v1/storage", everyUser, s.storage, "List each host's storage, and what uses it"),
 		get[[]console.Image]("/api/v1/images", everyUser, s.images, "List the images of the library"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sites.Greeting, sites.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),

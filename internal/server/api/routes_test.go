@@ -69,6 +69,8 @@ var allowed = map[string]string{
 	"POST /api/v1/guests/{name}/delete-snapshot":    "administrator",
 	"POST /api/v1/guests/{name}/cancel":             "administrator",
 	"POST /api/v1/guests/{name}/scan-backups":       "administrator",
+	"GET /api/v1/storage":                           "viewer auditor operator administrator",
+	"POST /api/v1/guests/{name}/move-disk":          "administrator",
 	"GET /api/v1/images":                            "viewer auditor operator administrator",
 	"POST /api/v1/images/{name}/import":             "administrator",
 	"PUT /api/v1/images/{name}":                     "administrator",

@@ -117,7 +117,7 @@ var seen = map[string]string{
 		pact.Disc: Medium
 		pact.CPUSpec: Model Policy
 		pact.DiskCopy: Host
-		pact.DiskSpec: Bus Serial
+		pact.DiskSpec: Bus Serial Storage
 		pact.Hardware: Clock DiskBuses Firmware
 		pact.Identity: BIOSDate BIOSVendor BIOSVersion BoardAsset BoardManufacturer BoardProduct BoardSerial BoardVersion ChassisAsset ChassisManufacturer ChassisSKU ChassisSerial ChassisVersion Family Manufacturer Product SKU Serial UUID Version
 		pact.LostImage: Host Reason
@@ -138,6 +138,8 @@ var seen = map[string]string{
 		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
 		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
+		hostinfo.Storage: Host Name Path Problem
+		hostinfo.GuestStorage: Guest
 		hostinfo.LostRange: Disk
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State
 		pact.Suspension: Hosts ResumeOn

@@ -176,6 +176,7 @@ func hostKeys(c *config.Config) (keys []string) {
 	}{
 		{"replication_address", c.ReplicationAddress, unset.ReplicationAddress},
 		{"[bridges]", len(c.Bridges), 0},
+		{"[storage]", len(c.Storage), 0},
 		{"[firmware]", c.Firmware, unset.Firmware},
 		{"[dataplane]", c.DataPlane, unset.DataPlane},
 		{"[files]", c.Files, unset.Files},

@@ -1,0 +1,79 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+const maxStorage = 32
+
+func (c Config) validateStorage() error {
+	if len(c.Storage) > maxStorage {
+		return fmt.Errorf("storage: %d entries, the limit is %d", len(c.Storage), maxStorage)
+	}
+	var errs []error
+	seen := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(c.Storage)) {
+		dir := filepath.Clean(c.Storage[name])
+		switch err := names.Storage(name); {
+		case err != nil:
+			errs = append(errs, fmt.Errorf("storage: %w", err))
+		case name == pact.DefaultStorage:
+			errs = append(errs, fmt.Errorf("storage.%s: this name stands for state_dir; choose another one", name))
+		case !filepath.IsAbs(dir) || names.File(dir) != nil:
+			errs = append(errs, fmt.Errorf("storage.%s = %q: specify an absolute path", name, c.Storage[name]))
+		case within(dir, c.StateDir) || within(dir, c.RunDir):
+			errs = append(errs, fmt.Errorf("storage.%s = %q: specify a directory outside state_dir and run_dir", name, dir))
+		case seen[dir] != "":
+			errs = append(errs, fmt.Errorf("storage.%s and storage.%s are both %q: use a separate directory for each", seen[dir], name, dir))
+		}
+		seen[dir] = name
+	}
+	return errors.Join(errs...)
+}
+
+// StorageNames lists this host's storage, the default first.
+func (c Config) StorageNames() []string {
+	return append([]string{pact.DefaultStorage}, slices.Sorted(maps.Keys(c.Storage))...)
+}
+
+// StorageDir returns the directory of a storage, or an error if it is not configured or not mounted.
+func (c Config) StorageDir(name string) (string, error) {
+	if name == "" || name == pact.DefaultStorage {
+		return c.GuestsDir(), nil
+	}
+	dir, exists := c.Storage[name]
+	if !exists {
+		return "", fmt.Errorf("storage %s is not configured: add it under [storage] in the host's configuration, or use one of: %s", plain.Shell(name), strings.Join(c.StorageNames(), ", "))
+	}
+	dir = filepath.Clean(dir)
+	if err := volume.CheckMounted(dir); err != nil {
+		return "", fmt.Errorf("storage %s: %w", name, err)
+	}
+	return dir, nil
+}
+
+// StorageOf returns the name of the storage that has a file of the state directory. It is "" for an operator's link
+// to some other place. It accesses no named storage.
+func (c Config) StorageOf(path string) (found string) {
+	target, err := os.Readlink(path)
+	if err != nil {
+		return pact.DefaultStorage
+	}
+	for name, dir := range c.Storage {
+		if within(target, dir) && len(dir) > len(c.Storage[found]) {
+			found = name
+		}
+	}
+	return found
+}

@@ -1,0 +1,151 @@
+package disks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// A disk moves to another storage as a copy beside it, which one rename puts in its place. Content, modification time and mark
+// stay the same, so the host's copy is as current after a crash at any point as it was before.
+const (
+	copySuffix   = ".moving"
+	sourceSuffix = ".moved" // a second link to the old volume, until that is deleted
+)
+
+// Move moves this host's copy of one disk. No process may have the disk from Copy to Switch.
+type Move struct {
+	// Need is the space that it takes on the target.
+	Need space.Need
+	// Keeps is the target of an operator's link, which is not deleted.
+	Keeps string
+
+	cfg         *config.Config
+	guest, path string
+	to          pact.DiskSpec
+	source      fs.FileInfo
+}
+
+// NewMove changes nothing. It returns nil if the host has nothing to move.
+func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) (*Move, error) {
+	dir := cfg.GuestDir(a.Guest)
+	m := &Move{cfg: cfg, guest: a.Guest, path: ownPath(dir, number), to: a.Spec.Disks[number]}
+	m.to.SetStorage(storage)
+	target, err := cfg.StorageDir(storage)
+	if err != nil {
+		return nil, err
+	}
+	if err := Possible(target, m.to.SizeBytes); err != nil {
+		return nil, err
+	}
+	if created, err := Created(dir); err != nil || created != 0 && created != a.Created {
+		return nil, err
+	}
+	entry, err := ours(m.path)
+	if err != nil || entry == nil || vacant(m.path) || cfg.StorageOf(m.path) == m.to.StorageName() {
+		return nil, err
+	}
+	if device, err := findDevice(m.path); err != nil {
+		return nil, err
+	} else if device != nil {
+		return nil, fmt.Errorf("disk %d is on the block device %s: move that with the host's tools, such as pvmove", number, device.Node())
+	}
+	if m.source, err = os.Stat(m.path); err != nil {
+		return nil, err
+	}
+	if _, owns := volume.Of(m.path); !owns {
+		m.Keeps, _ = os.Readlink(m.path)
+	}
+	if !m.to.OnNamedStorage() {
+		target = dir // which may be a mount point
+	}
+	m.Need.Bytes = space.Allocated(m.source)
+	m.Need.Budget, err = space.Of(target)
+	return m, err
+}
+
+// CopyPath is the file that Copy writes.
+func (m *Move) CopyPath() string { return m.path + copySuffix }
+
+// Copy writes the new file durably, and keeps it sparse.
+func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
+	if err := m.Clean(); err != nil {
+		return err
+	}
+	from, err := os.Open(m.path)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if err := cmp.Or(from.Sync(), NewVolume(m.cfg, m.CopyPath(), m.to, guestVolume(m.guest, m.path))); err != nil {
+		return err
+	}
+	to, err := createFile(m.CopyPath())
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	size := m.source.Size()
+	if err := fill(ctx, to, size, backups.Raw{File: from, Bytes: size}, func(at int64) { tell(at, size) }); err != nil {
+		return err
+	}
+	return cmp.Or(os.Chtimes(m.CopyPath(), time.Time{}, m.source.ModTime()), to.Sync())
+}
+
+// Switch puts the copy in the disk's place.
+func (m *Move) Switch() error {
+	if _, err := os.Stat(m.CopyPath()); err != nil {
+		return err
+	}
+	if now, err := os.Stat(m.path); err != nil || !os.SameFile(now, m.source) || !now.ModTime().Equal(m.source.ModTime()) {
+		return cmp.Or(err, fmt.Errorf("%s was modified during the move: run the command again", m.path))
+	}
+	if old, owns := volume.Of(m.path); owns {
+		if err := cmp.Or(os.Symlink(old.Path(), m.path+sourceSuffix), durable.SyncDir(filepath.Dir(m.path))); err != nil {
+			return err
+		}
+	}
+	return durable.Rename(m.CopyPath(), m.path)
+}
+
+// Clean deletes the file that is not the disk: the copy before Switch, and the old volume after it.
+func (m *Move) Clean() error { return CleanMoves(filepath.Dir(m.path)) }
+
+// CleanMoves is Clean for whatever moves have left in a guest's directory.
+func CleanMoves(dir string) (err error) {
+	for _, path := range LeftByMoves(dir) {
+		left, owns := volume.Of(path)
+		if current, _ := volume.Of(strings.TrimSuffix(path, filepath.Ext(path))); owns && left.Name == current.Name {
+			err = errors.Join(err, os.Remove(path))
+		} else if failed := durable.SyncDir(dir); failed != nil { // Switch may have been interrupted before its own
+			return failed
+		} else {
+			err = errors.Join(err, volume.Remove(path))
+		}
+	}
+	return err
+}
+
+// LeftByMoves lists the files for CleanMoves. It accesses no named storage.
+func LeftByMoves(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // the guest may have been deleted
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), ".raw"+copySuffix) || strings.HasSuffix(e.Name(), ".raw"+sourceSuffix) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}

@@ -1,0 +1,83 @@
+package disks
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// A disk on named storage is a link to a volume. Its mark and everything else stay in the guest's directory.
+
+// NewVolume makes path a link to an empty volume for a guest's disk, if that is on named storage.
+func NewVolume(cfg *config.Config, path string, d pact.DiskSpec, v volume.Volume) (err error) {
+	if !d.OnNamedStorage() {
+		return nil
+	}
+	if v.Root, err = cfg.StorageDir(d.Storage); err != nil {
+		return err
+	}
+	return volume.Create(path, v)
+}
+
+func guestVolume(guest, path string) volume.Volume {
+	return volume.Volume{Area: volume.Guests, Folder: guest, Name: filepath.Base(path)}
+}
+
+// Allocate creates the volumes of disks that have no file yet, after Prepare. The data plane takes an empty file for a new disk.
+func Allocate(cfg *config.Config, a pact.Assignment) error {
+	for number, d := range a.Spec.Disks {
+		if err := allocate(cfg, a.Guest, ownPath(cfg.GuestDir(a.Guest), number), d); err != nil {
+			return fmt.Errorf("disk %d: %w", number, err)
+		}
+	}
+	return nil
+}
+
+func allocate(cfg *config.Config, guest, path string, d pact.DiskSpec) error {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return NewVolume(cfg, path, d, guestVolume(guest, path))
+}
+
+// Adopt gives a guest that is not created yet a disk file that was written to a storage directory.
+func Adopt(link, root, guest, file string) error {
+	v := guestVolume(guest, link)
+	v.Root = root
+	return volume.Adopt(link, v, file)
+}
+
+// findDevice is blockdev.Find. For a volume it fails only if the storage is not mounted: otherwise a missing file is a lost disk.
+func findDevice(path string) (*blockdev.Device, error) {
+	if v, owns := volume.Of(path); owns {
+		return nil, volume.CheckMounted(v.Root)
+	}
+	return blockdev.Find(path)
+}
+
+// vacant reports a link whose volume is missing or was never sized. It counts as no file.
+func vacant(path string) bool {
+	v, owns := volume.Of(path)
+	if !owns {
+		return false
+	}
+	info, err := os.Stat(path)
+	return (errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0) && volume.CheckMounted(v.Root) == nil
+}
+
+// replaceVolume is replace where the staged disk is a volume.
+func replaceVolume(staged, disk string, v volume.Volume) error {
+	if err := v.Link(disk); err != nil {
+		return err
+	}
+	return cmp.Or(os.Remove(staged), durable.SyncDir(filepath.Dir(staged)))
+}

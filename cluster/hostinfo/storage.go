@@ -1,0 +1,38 @@
+package hostinfo
+
+// Storage is a directory for guests' disks on one host. Capacity, free space and reserve are those of its file system.
+type Storage struct {
+	Host string `json:"host"`
+	Name string `json:"name"` // "default" is the state directory
+	Path string `json:"path"`
+	// Problem says why it can't be used. The sizes are then 0.
+	Problem    string `json:"problem,omitempty"`
+	TotalBytes uint64 `json:"total_bytes"`
+	FreeBytes  uint64 `json:"free_bytes"`
+	// ReserveBytes is the free space that only guests may use. ClaimedBytes is what running jobs have yet to write.
+	ReserveBytes uint64 `json:"reserve_bytes"`
+	ClaimedBytes uint64 `json:"claimed_bytes,omitempty"`
+	StorageUse
+	ImageBytes uint64 `json:"image_bytes"`
+	// OtherBytes is the rest of the used space: logs, deleted guests, blocks that only reflink snapshots hold, other programs' files.
+	OtherBytes uint64 `json:"other_bytes"`
+	// Guests are sorted by the space that they use, the largest first.
+	Guests []GuestStorage `json:"guests,omitempty"`
+}
+
+// StorageUse is the space that disks and snapshots take.
+type StorageUse struct {
+	// ProvisionedBytes is the size of the disks, of which DiskBytes are allocated.
+	ProvisionedBytes uint64 `json:"provisioned_bytes"`
+	DiskBytes        uint64 `json:"disk_bytes"`
+	SnapshotBytes    uint64 `json:"snapshot_bytes"` // without reflinked blocks
+}
+
+// GuestStorage is one guest's part of a Storage.
+type GuestStorage struct {
+	Guest string `json:"guest"`
+	StorageUse
+}
+
+// Overcommitted reports whether thin disks can grow by more than is free.
+func (s Storage) Overcommitted() bool { return s.ProvisionedBytes > s.DiskBytes+s.FreeBytes }

@@ -1,0 +1,66 @@
+package fsproxy
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// OpenLocal opens a directory in this process. Links to volumes act as files in it; no other link leads out of it.
+func OpenLocal(path string) (Dir, error) {
+	dir, err := Local(os.OpenRoot(path))
+	if err != nil {
+		return nil, err
+	}
+	volumes := volume.In(path)
+	if len(volumes) == 0 {
+		return dir, nil
+	}
+	for _, v := range volumes {
+		if err := volume.CheckMounted(v.Root); err != nil {
+			dir.Close()
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+	}
+	return volumeDir{dir}, nil
+}
+
+type volumeDir struct{ Dir }
+
+func (d volumeDir) volume(name string) (path string, is bool) {
+	v, is := volume.Of(filepath.Join(d.Name(), name))
+	return v.Path(), is && name == filepath.Base(name)
+}
+
+func (d volumeDir) Open(name string) (File, error) { return d.OpenFile(name, os.O_RDONLY, 0) }
+
+func (d volumeDir) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+	path, is := d.volume(name)
+	if !is {
+		return d.Dir.OpenFile(name, flag, perm)
+	}
+	f, err := os.OpenFile(path, flag&^(os.O_CREATE|os.O_EXCL)|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (d volumeDir) Lstat(name string) (fs.FileInfo, error) {
+	if path, is := d.volume(name); is {
+		return os.Lstat(path)
+	}
+	return d.Dir.Lstat(name)
+}
+
+func (d volumeDir) Remove(name string) error {
+	if _, is := d.volume(name); is {
+		return volume.Remove(filepath.Join(d.Name(), name))
+	}
+	return d.Dir.Remove(name)
+}

@@ -1,0 +1,195 @@
+// Package volume keeps files in storage directories, each owned by a symbolic link in the state directory:
+//
+//	STATE/guests/ehr/disk1.raw -> STORAGE/guests/ehr/disk1.5f0c9a1e77b2d403.raw
+//
+// A volume's name is never reused, so renaming its link is as atomic as renaming a file. The link is created first and
+// removed last, so a crash leaves no volume without an owner. Links that an operator has made own nothing.
+package volume
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+)
+
+// Marker is the file that makes a directory usable although it is not a mount point.
+const Marker = ".pollux-storage"
+
+// The subdirectories of a storage directory.
+const (
+	Guests    = "guests"
+	Snapshots = "snapshots"
+	Deleted   = "deleted"
+)
+
+var layout = regexp.MustCompile(`^(/.*?)/?(` + Guests + "|" + Snapshots + "|" + Deleted + `)/([^/]+)/([^/]+\.[0-9a-f]{16}\.[a-z0-9]+)$`)
+
+// Volume is the file Root/Area/Folder/Name.
+type Volume struct{ Root, Area, Folder, Name string }
+
+// Path is the volume's file.
+func (v Volume) Path() string { return filepath.Join(v.Root, v.Area, v.Folder, v.Name) }
+
+// CheckMounted fails for a storage directory that may be the empty mount point of a missing file system.
+func CheckMounted(root string) error {
+	var dir, parent syscall.Stat_t
+	if err := cmp.Or(syscall.Stat(root+"/.", &dir), syscall.Stat(root+"/..", &parent)); err != nil { // "/." triggers an automount
+		// Not wrapped: callers take fs.ErrNotExist for a volume that is gone.
+		return errors.New(root + " is not available (" + err.Error() + "): mount its file system")
+	}
+	marker := filepath.Join(root, Marker)
+	if _, err := os.Lstat(marker); err != nil && dir.Dev == parent.Dev {
+		return fmt.Errorf("%s is not mounted: mount it or, if it is meant to be an ordinary directory, run `touch %s`", root, plain.Shell(marker))
+	}
+	return nil
+}
+
+// Is reports whether a resolved path is that of a volume.
+func Is(path string) bool { return layout.MatchString(path) }
+
+// Of returns the volume that a path owns. It does not access the storage.
+func Of(link string) (Volume, bool) {
+	target, _ := os.Readlink(link)
+	m := layout.FindStringSubmatch(target)
+	var st syscall.Stat_t
+	if m == nil || syscall.Lstat(link, &st) != nil || int(st.Uid) != os.Geteuid() { // a guest's process can create links too
+		return Volume{}, false
+	}
+	return Volume{m[1], m[2], m[3], m[4]}, true
+}
+
+// Create makes an empty volume and its link, durably. It adds a unique part to v.Name, which needs an extension.
+func Create(link string, v Volume) error {
+	return place(link, v, func(path string) error {
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path)))
+	})
+}
+
+// Adopt is Create for a file that is on the storage already.
+func Adopt(link string, v Volume, file string) error {
+	return place(link, v, func(path string) error { return durable.Rename(file, path) })
+}
+
+func place(link string, v Volume, create func(path string) error) error {
+	if err := CheckMounted(v.Root); err != nil {
+		return err
+	}
+	var id [8]byte
+	rand.Read(id[:])
+	ext := filepath.Ext(v.Name)
+	v.Name = fmt.Sprintf("%s.%x%s", strings.TrimSuffix(v.Name, ext), id, ext)
+	if err := durable.MkdirAll(filepath.Dir(v.Path()), 0o700); err != nil {
+		return err
+	}
+	if err := os.Symlink(v.Path(), link); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(filepath.Dir(link)); err != nil {
+		return err
+	}
+	return create(v.Path())
+}
+
+// Link atomically replaces a path with a link to the volume.
+func (v Volume) Link(link string) error {
+	next := link + ".link"
+	_ = os.Remove(next) // left by a crash
+	if err := os.Symlink(v.Path(), next); err != nil {
+		return err
+	}
+	return durable.Rename(next, link)
+}
+
+// Remove deletes a file or link, and the volume that it owns. While the storage is not mounted, it fails and keeps the link.
+func Remove(path string) error {
+	if v, owns := Of(path); owns {
+		if err := CheckMounted(v.Root); err != nil {
+			return err
+		}
+		if err := cmp.Or(os.Remove(v.Path()), durable.SyncDir(filepath.Dir(v.Path()))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return os.Remove(path)
+}
+
+// In returns the volumes that the entries of a directory own, by link.
+func In(dir string) map[string]Volume {
+	all := map[string]Volume{}
+	entries, _ := os.ReadDir(dir) // whoever goes on to use it gets the error
+	for _, e := range entries {
+		if link := filepath.Join(dir, e.Name()); e.Type() == fs.ModeSymlink {
+			if v, owns := Of(link); owns {
+				all[link] = v
+			}
+		}
+	}
+	return all
+}
+
+// RemoveAll deletes a directory and the volumes that its entries own.
+func RemoveAll(dir string) (err error) {
+	for link := range In(dir) {
+		err = errors.Join(err, Remove(link))
+	}
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(dir)
+}
+
+// SetAside moves the volumes of a directory to a folder of Deleted, where an operator can tell them from those in use.
+func SetAside(dir, folder string) (err error) {
+	for link, v := range In(dir) {
+		err = errors.Join(err, v.rename(link, Volume{v.Root, Deleted, folder, v.Name}))
+	}
+	return err
+}
+
+func (v Volume) rename(link string, to Volume) error {
+	if err := CheckMounted(v.Root); err != nil {
+		return err
+	}
+	if err := durable.MkdirAll(filepath.Dir(to.Path()), 0o700); err != nil {
+		return err
+	}
+	if err := durable.Rename(v.Path(), to.Path()); err != nil {
+		return err
+	}
+	_ = syscall.Rmdir(filepath.Dir(v.Path())) // if it is empty now
+	return to.Link(link)
+}
+
+// Relocate repairs the links in a directory after a storage directory has got another path, which is among roots.
+func Relocate(dir string, roots []string) (err error) {
+	for link, v := range In(dir) {
+		if slices.Contains(roots, v.Root) {
+			continue
+		}
+		if _, missing := os.Stat(link); !errors.Is(missing, fs.ErrNotExist) {
+			continue // a file elsewhere would be a copy, perhaps an old one
+		}
+		for _, v.Root = range roots {
+			if _, missing := os.Stat(v.Path()); missing == nil && CheckMounted(v.Root) == nil {
+				err = errors.Join(err, v.Link(link))
+				break
+			}
+		}
+	}
+	return err
+}
