@@ -8,7 +8,7 @@ import (
 // SeveralRequest gives one order to several guests: POST /api/v1/guest-orders. Each guest gets it as by its own route, and one that fails does not
 // keep the others from it. So the answer is no error even if all have failed: its guests tell.
 type SeveralRequest struct {
-	// Order is "start", "stop", "reset", "switchover", "protect", "suspend" or "resume".
+	// Order is "start", "stop", "reboot", "reset", "switchover", "protect", "suspend" or "resume".
 	Order string `json:"order"`
 	// Guests are their names, or else Tag is one that they have.
 	Guests []string `json:"guests,omitempty"`
@@ -28,7 +28,7 @@ type SeveralRequest struct {
 
 // Interrupts says that the guests' users lose them by the order.
 func (r *SeveralRequest) Interrupts() bool {
-	return r.Order == "stop" || r.Order == "reset" || r.Order == "suspend"
+	return r.Order == "stop" || r.Order == "reboot" || r.Order == "reset" || r.Order == "suspend"
 }
 
 // Several is the answer.

@@ -105,6 +105,8 @@ func orderIn(e entry) (o Order, is bool) {
 	case e.Command != nil && (operators(e.Command.Kind) || e.Command.Operator != ""):
 		o = Order{What: string(e.Command.Kind), Guest: e.Command.Guest, Operator: e.Command.Operator}
 		switch {
+		case e.Command.Reboot:
+			o.What = "reboot"
 		case e.Command.Kind == pact.SetDesired && e.Command.Desired == pact.DesiredRunning:
 			o.What = "start"
 		case e.Command.Kind == pact.SetDesired:

@@ -44,6 +44,7 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		}
 		a.Mirrored = a.Mirrored && a.Mode == Protected
 		a.endWaiting()
+		a.endReboot(cmd.Kind, g.Assignment.Restarted)
 		if a.Term != g.Assignment.Term && cmd.Kind != Stop {
 			a.Halted = ""
 		}

@@ -90,6 +90,10 @@ func setDesired(a *Assignment, cmd Command) string {
 	if !cmd.Desired.valid() {
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
 	}
+	if why := a.CanReboot(); cmd.Reboot && why != "" {
+		return why
+	}
+	a.Reboot = a.Reboot || cmd.Reboot
 	a.Desired, a.Suspended.ResumeOn = cmd.Desired, ""
 	a.Halted = ""
 	return ""
@@ -221,7 +225,9 @@ func stop(a *Assignment, cmd Command) string {
 	} else {
 		a.CleanStop = cleanStop(a, cmd.FinalEpoch)
 	}
-	if cmd.Halt != "" && a.Desired == DesiredRunning { // an order to stop that was committed first wins
+	if a.Reboot && !cmd.Suspend {
+		desired = DesiredRunning
+	} else if cmd.Halt != "" && a.Desired == DesiredRunning { // an order to stop that was committed first wins
 		a.Halted = cmd.Halt
 		if cmd.Halt == HaltPoweroff && a.Spec.OnPoweroff == PoweroffRestart {
 			desired = DesiredRunning

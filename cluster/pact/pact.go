@@ -99,6 +99,8 @@ type Assignment struct {
 	Plugging Plugging `json:"plugging,omitzero"`
 	// Desired says whether the guest is meant to run.
 	Desired Desired `json:"desired"`
+	// Reboot says that the guest is to shut down and start again. Desired stays DesiredRunning, so a failure meanwhile is an outage.
+	Reboot bool `json:"reboot,omitempty" level:"5"`
 }
 
 // DiskCopy names a host's copies of a guest's disks as of a term.
@@ -358,6 +360,8 @@ type Command struct {
 
 	Spec    *Spec   `json:"spec,omitempty"`
 	Desired Desired `json:"desired,omitempty"`
+	// Reboot, with SetDesired and DesiredRunning, shuts the guest down first.
+	Reboot bool `json:"reboot,omitempty" level:"5"`
 	// CPU, with SetCPU, is the guest's processor from its next start on.
 	CPU *CPUSpec `json:"cpu,omitempty"`
 	// DropReplicaMS, with SetSlow, is the Spec's from now on.

@@ -78,7 +78,7 @@ func (a Assignment) CanSuspend() string {
 		return "the guest is suspended already"
 	case !a.Runs() || a.IsGone(a.Primary):
 		return "the guest does not run"
-	case a.Desired != DesiredRunning:
+	case a.Stops():
 		return "the guest is being stopped"
 	}
 	return ""

@@ -74,7 +74,11 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 	case health.Starting:
 		add(activity.Power, "start")
 	case health.Stopping:
-		add(activity.Power, "stop")
+		if g.Reboot {
+			add(activity.Power, "reboot")
+		} else {
+			add(activity.Power, "stop")
+		}
 	case health.Suspending:
 		add(activity.Power, "suspend")
 	case health.Switching:

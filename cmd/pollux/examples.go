@@ -102,6 +102,7 @@ var examples = map[string][]string{
 	"guest placement":       {"pollux guest placement dc1 pool --apart dc2 --rooms 2", "pollux guest placement dc1 fixed"},
 	"guest protect":         {"pollux guest protect ehr --wait 30m"},
 	"guest renew":           {"pollux guest renew ehr", "pollux guest renew --all"},
+	"guest reboot":          {"pollux guest reboot ehr"},
 	"guest reset":           {"pollux guest reset ehr"},
 	"guest restore": {
 		"pollux guest restore ehr 3f9a1c07b2e4 --start",

@@ -18,7 +18,7 @@ func (p *program) guestCommand() *cobra.Command {
 	cmd := commandGroup("guest", "Create and manage guests (virtual machines)", "")
 	addGroup(cmd, "Inspect", p.guestListCommand(), p.guestShowCommand(), p.guestStatusCommand())
 	addGroup(cmd, "Create and delete", p.guestCreateCommand(), p.guestImportCommand(), p.guestCloneCommand(), p.guestDeleteCommand())
-	addGroup(cmd, "Power", p.guestStartCommand(), p.guestStopCommand(), p.guestResetCommand(),
+	addGroup(cmd, "Power", p.guestStartCommand(), p.guestStopCommand(), p.guestRebootCommand(), p.guestResetCommand(),
 		p.guestSuspendCommand(), p.guestResumeCommand(), p.guestDiscardMemoryCommand())
 	addGroup(cmd, "Protection and placement", p.guestSwitchoverCommand(), p.guestProtectCommand(), p.guestDrillCommand(),
 		p.guestHostsCommand(), p.guestPlacementCommand(), p.guestRenewCommand())

@@ -14,6 +14,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
+func (p *program) guestRebootCommand() *cobra.Command {
+	var o order
+	var yes bool
+	cmd := p.mutation("reboot", "Shut down a guest and start it again", `Shuts the guest down like "pollux guest stop", by force after its stop timeout, and starts it with its pending hardware
+changes. The guest is unprotected until its replica is synchronized. The reboot continues if this command is interrupted
+or the guest fails over. "pollux guest stop" cancels the start.`, &o, true,
+		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
+			return p.client().Reboot(ctx, name, console.RebootRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+		})
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation when rebooting several guests")
+	return cmd
+}
+
 func (p *program) guestResetCommand() *cobra.Command {
 	var o order
 	var yes bool

@@ -46,8 +46,9 @@ take effect as follows:
   at next stop  other hardware, and removal of a device that the guest was created with
   stopped only  --cpu, --os
 
-Pending changes accumulate until the guest is stopped, powers itself off, or is shut down with its hosts. A reboot,
-failover, suspend or host crash does not apply them. "pollux guest show" lists them and --take-back discards them.
+Pending changes accumulate until the guest is stopped, powers itself off, or is shut down with its hosts.
+"pollux guest reboot" applies them; a reboot from inside the guest, a failover, a suspend or a host crash does not.
+"pollux guest show" lists them and --take-back discards them.
 
 You can resize a disk to grow it, but not shrink it. A new disk is empty unless you imported an image as its file; if it
 is added at a stop, both hosts compare all disks once. Only the last disk and the last NIC can be detached, so that the

@@ -14,7 +14,7 @@ import (
 
 // forSeveral are the commands that take several guests, and for each the options that are about one guest alone.
 var forSeveral = map[string][]string{
-	"start": {"accept-loss", "accept-inconsistent", "host", "host-off"}, "stop": nil, "reset": nil, "switchover": {"restart"}, "protect": nil, "suspend": nil, "resume": {"host"},
+	"start": {"accept-loss", "accept-inconsistent", "host", "host-off"}, "stop": nil, "reboot": nil, "reset": nil, "switchover": {"restart"}, "protect": nil, "suspend": nil, "resume": {"host"},
 }
 
 // several lets a command of the form `pollux guest VERB NAME` take more names, or a tag. With one name it stays what it is.

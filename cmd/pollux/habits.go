@@ -10,7 +10,7 @@ import (
 
 // aliases are other tools' words for commands that mean the same.
 var aliases = map[string][]string{
-	"guest list": {"ls"}, "guest delete": {"rm", "remove"}, "guest stop": {"shutdown"}, "guest switchover": {"migrate", "move"},
+	"guest list": {"ls"}, "guest delete": {"rm", "remove"}, "guest stop": {"shutdown"}, "guest reboot": {"restart"}, "guest switchover": {"migrate", "move"},
 	"host list": {"ls"}, "backup list": {"ls"}, "guest snapshot list": {"ls"}, "guest snapshot delete": {"rm"},
 	"incident list": {"ls"}, "incident acknowledge": {"ack"},
 	"user list": {"ls"}, "user remove": {"rm", "delete"}, "alarm list": {"ls"}, "alarm acknowledge": {"ack"}, "alert list": {"ls"}, "alert remove": {"rm"},
@@ -93,12 +93,8 @@ var similarCommands = map[string]string{
 	"token":                 "pvecm add, govc host.add",
 }
 
-const noReboot = "use `pollux guest stop NAME`, then `pollux guest start NAME`. `pollux guest reset NAME` is a hard reset without a shutdown"
-
 // otherwise are words about guests for which the name of one command would be a wrong answer.
 var otherwise = map[string]string{
-	"reboot":    noReboot,
-	"restart":   noReboot,
 	"destroy":   "`pollux guest stop NAME --force` powers a guest off, as in virsh; `pollux guest delete NAME` deletes it, as in qm",
 	"rename":    "guests cannot be renamed. `pollux guest clone NAME NEWNAME` creates a clone with a new name",
 	"autostart": "a started guest restarts automatically until you stop it. `pollux guest start-after` sets the start order",

@@ -13,7 +13,6 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 	for typed, want := range map[string]string{
 		"guest start":                           "NAME is missing. Usage: `pollux guest start NAME`",
 		"guest status first b c":                "unexpected argument \"b c\". Usage: `pollux guest status NAME`",
-		"guest reboot ehr":                      "`pollux guest reset NAME` is a hard reset without a shutdown",
 		"destroy ehr":                           "`pollux guest stop NAME --force` powers a guest off",
 		"guest rename a b":                      "guests cannot be renamed",
 		"dominfo ehr":                           "did you mean `pollux guest status NAME`?",

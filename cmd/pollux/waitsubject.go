@@ -38,6 +38,7 @@ var clusterWaits = map[string]string{
 	"guest snapshot create": "snapshot {2} of {guest} to be written",
 	"guest snapshot revert": "{guest} to be reverted to snapshot {2}",
 	"guest start":           "{guest} to start",
+	"guest reboot":          "{guest} to shut down and start",
 	"guest stop":            "{guest} to shut down",
 	"guest suspend":         "the memory of {guest} to be saved",
 	"guest switchover":      "{guest} to switch over",

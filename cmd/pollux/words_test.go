@@ -117,6 +117,7 @@ var commandLines = map[string]string{
 	"guest suspend":         "ehr",
 	"guest resume":          "ehr",
 	"guest discard-memory":  "ehr --yes",
+	"guest reboot":          "ehr",
 	"guest reset":           "ehr --yes",
 	"guest set":             "ehr --cpus 2 --on-panic keep --os windows --cdrom none --unprotected-max 30m/month --note x --hosts a,b",
 	"guest show":            "ehr",

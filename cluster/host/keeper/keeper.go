@@ -402,7 +402,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	spare := a.Mode == pact.Protected && !a.IsGone(a.Primary) && a.Primary.Host != v.Host && a.Replica.Host != v.Host // it takes an entry until this host is needed
 	k.idle = exists && (p.Left || spare || a.Mode == pact.Stopped && a.Desired == pact.DesiredStopped) && len(procs) == 0 && len(p.Say) == 0 && !p.Spawn && p.Start == nil &&
 		!k.spawning && len(k.saying) == 0 && k.order == nil
-	k.calm = exists && a.Mode == pact.Protected && a.Desired == pact.DesiredRunning && len(a.Gone) == 0 && !v.Ending && !k.ends &&
+	k.calm = exists && a.Mode == pact.Protected && !a.Stops() && len(a.Gone) == 0 && !v.Ending && !k.ends &&
 		len(procs) == 1 && slices.Contains(a.Parties(), procs[0].Party) && len(p.Say) == 0 && len(p.Abandon) == 0 && len(k.saying) == 0
 	k.say(ctx, p.Say)
 	k.dismiss(p, procs, a, exists)
@@ -520,7 +520,7 @@ func (k *Keeper) transition(a pact.Assignment, exists bool) {
 			k.SetNote("")
 		}
 	}
-	if a.Desired == pact.DesiredRunning && !k.ends && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.ending.Load()) {
+	if !a.Stops() && !k.ends && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.ending.Load()) {
 		k.setForced("")
 	}
 	k.last = a
@@ -593,7 +593,7 @@ func (k *Keeper) tendPrimary(ctx context.Context, a pact.Assignment, self pact.P
 	if k.tendRestart(a, p) {
 		return
 	}
-	if a.Desired != pact.DesiredStopped && !k.ends && !k.HandsOver(self) {
+	if !a.Stops() && !k.ends && !k.HandsOver(self) {
 		k.stop = stopping{}
 		return
 	}

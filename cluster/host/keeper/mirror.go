@@ -38,7 +38,7 @@ func (k *Keeper) mirrorOverdue(a pact.Assignment) bool {
 // tendRestart applies the start order to a restart. It reports that a pending stop has to wait.
 func (k *Keeper) tendRestart(a pact.Assignment, p *process.Process) (delaysStop bool) {
 	_, s, _ := p.Said()
-	stops := a.Desired == pact.DesiredStopped || k.ends
+	stops := a.Stops() || k.ends
 	switch {
 	case s.Fact(link.FactBooting) != nil:
 		k.host.isUp(a) // starts to poll its agent, for Reported

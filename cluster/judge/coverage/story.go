@@ -85,7 +85,7 @@ func (s *Scene) incident(e Event) *incident.Incident {
 
 // cause is the order that has led to an event, or what a host has said before it gave the guest away; nil: there is neither.
 func cause(before []Event, e Event) *Event {
-	orders := map[string][]string{started: {"start", "create", "resume"}, stopped: {"stop", "suspend"}, booted: {"reset"}, switchover: {"switchover"}, restored: {e.text("what")}}[e.Kind]
+	orders := map[string][]string{started: {"start", "create", "resume", "reboot"}, stopped: {"stop", "suspend", "reboot"}, booted: {"reset"}, switchover: {"switchover"}, restored: {e.text("what")}}[e.Kind]
 	for _, o := range slices.Backward(before) {
 		if e.At.Sub(o.At) > orderTime || o.isTurn() && (e.Kind != restored || o.Kind != stopped) { // a restore may stop the guest first
 			return nil

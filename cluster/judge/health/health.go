@@ -261,7 +261,7 @@ func (f *Facts) state() string {
 		return f.starts()
 	case primary == ended && a.Mode == pact.Protected && replica == lives:
 		return Deciding
-	case a.Desired == pact.DesiredStopped:
+	case a.Desired == pact.DesiredStopped, a.Reboot && primary == lives:
 		return Stopping
 	case primary == ended, primary == silent && replica != lives:
 		// A replica whose daemon is away takes over when that is back. Until then nobody runs the guest.

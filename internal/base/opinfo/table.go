@@ -63,6 +63,7 @@ var table = map[string]Info{
 	"protect":                          {Audit{"protect", "requested a replica of", "{guest}", Forwarded | Urgent}, false, "copy"},
 	"qualify":                          {Audit{"record", "recorded", "a qualification", 0}, false, ""},
 	"read-files":                       {Audit{"copy", "began to copy", "files of {guest}[ from restore point {point}][: {guest_path}]", Data | Exception}, true, ""},
+	"reboot":                           {Audit{"reboot", "rebooted", "{guest}", 0}, false, "power"},
 	"release":                          {Audit{"release", "released", "the replica of {guest}", Forwarded | Urgent}, false, "copy"},
 	"release-restore-points":           {Audit{"release", "released", "the hold on restore points[ of {scope}]", Exception}, true, ""},
 	"remove a member":                  {Audit{"remove", "removed", "{name} from quarantine", Exception}, true, ""},

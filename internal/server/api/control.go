@@ -32,6 +32,22 @@ var StopGuest = declare(Declaration{
 	}, nil
 })
 
+var RebootGuest = declare(Declaration{
+	Name: "reboot", Route: "POST /api/v1/guests/{name}/reboot", Summary: "Shut down a guest and start it again",
+	Roles: staff, Level: 5, Overlap: overlap.Stop, Task: activity.Power, goal: goalRebooted,
+	Audit: logged("reboot", "rebooted", "{guest}", 0),
+}, func(c *call, q *console.RebootRequest, _ *console.Guest) (action, error) {
+	return func() (cancelled error) {
+		err := c.await(c.Control.Reboot(c.ctx, c.name, q.Operator), c.Register.StopTime(c.before)+stopWaitBeyond+startWait, func(a pact.Assignment) bool {
+			if a.Desired != pact.DesiredRunning {
+				cancelled = console.Errorf(console.CodeRefused, "the reboot was cancelled: the guest was stopped or suspended meanwhile")
+			}
+			return cancelled != nil || rebooted(c.before, a)
+		})
+		return cmp.Or(err, cancelled)
+	}, c.Control.CheckReboot(c.ctx, c.before)
+})
+
 var Switchover = declare(Declaration{
 	Name: "switchover", Route: "POST /api/v1/guests/{name}/switchover", Summary: "Switch a guest over to its replica's host",
 	Roles: staff, Overlap: overlap.Switchover, Task: activity.Move, goal: goalSwitched,

@@ -29,6 +29,7 @@ const (
 	goalRenewed
 	goalMoved
 	goalEvacuated
+	goalRebooted
 )
 
 // follow continues a recorded request as a task, until its goal is reached or a later command supersedes it. before is
@@ -81,8 +82,11 @@ func (g goal) reached(before, a pact.Assignment, elapsed time.Duration, state fu
 		g == goalStopped && (!a.Runs() || newPrimary && wanted),
 		g == goalSuspended && a.Suspended.Stands() && (len(a.Suspended.Writing) == 0 || state() == health.Suspended),
 		g == goalProtected && protected && !a.Degraded(),
+		g == goalRebooted && wanted && rebooted(before, a),
 		g == goalRenewed && renewed(before, a):
 		return true, nil
+	case g == goalRebooted && a.Runs() && !a.Reboot && !newPrimary:
+		return false, operators.ErrSuperseded
 	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Stands()):
 		return false, fmt.Errorf("the guest is not suspended: it is %s", state())
 	case g == goalSuspended && a.Runs() && elapsed > imageWait(a), g == goalSwitched && elapsed > switchoverWait:
@@ -95,6 +99,10 @@ func (g goal) reached(before, a pact.Assignment, elapsed time.Duration, state fu
 // renewed reports that a guest has a new replica, with its memory unless it may stay mirrored.
 func renewed(before, a pact.Assignment) bool {
 	return a.Mode == pact.Protected && len(a.Gone) == 0 && a.RoleChanges() > before.RoleChanges() && !a.AwaitsMemory()
+}
+
+func rebooted(before, a pact.Assignment) bool {
+	return !a.Reboot && a.Tenure > before.Tenure && a.Runs() && !a.IsGone(a.Primary)
 }
 
 func supersededIf(superseded bool) error {

@@ -72,6 +72,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Snapshots]("/api/v1/guests/{name}/snapshots", everyUser, s.snapshots, "List a guest's snapshots"),
 		get[[]console.DiskJob]("/api/v1/disk-jobs", everyUser, s.diskJobs, "List running and recent restores, reverts, clones and snapshots"),
 		get[console.Tasks]("/api/v1/tasks", readers, s.tasks, "List running tasks and those of the last day", query[string]("guest", "only those of this guest"), query[int]("open", "1: only running or planned tasks"), query[int]("limit", "maximum number; default 50")),
+		get[[]console.Network]("/api/v1/networks", everyUser, s.networks, "List the guests' networks and the hosts that reach them"),
 		get[console.Fencing]("/api/v1/fence", everyUser, s.fencing, "Show this member's fence devices and watchdog"),
 		get[console.Certificates]("/api/v1/certificates", everyUser, s.certificates, "List the members' certificates and their expiry dates"),
 		get[[]console.Event]("/api/v1/events", readers, s.events, "List this member's newest events", ofOneLog...),

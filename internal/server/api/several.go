@@ -28,6 +28,7 @@ func severalRequests(guest string, q *console.SeveralRequest) map[string]Request
 	return map[string]Request{
 		"start":      StartGuest.Request(guest, console.StartRequest{}),
 		"stop":       StopGuest.Request(guest, console.StopRequest{Force: q.Force, TimeoutSeconds: q.TimeoutSeconds}),
+		"reboot":     RebootGuest.Request(guest, console.RebootRequest{}),
 		"reset":      ResetGuest.Request(guest, console.ResetRequest{}),
 		"switchover": Switchover.Request(guest, console.SwitchoverRequest{Drill: q.Drill}),
 		"protect":    ProtectGuest.Request(guest, console.ProtectRequest{}),

@@ -20,6 +20,8 @@ var seen = map[string]string{
 	"everybody": `
 		activity.Stop: Effect Role
 		activity.Task: By Detail Guest Host ID Member Order State Text Unstoppable What
+		console.Network: Bridge Guests Name
+		console.NetworkHost: Host State Text
 		console.Tasks: Warnings
 		console.Incidents: Warnings
 		incident.Effect: Cause Guest Host Outcome
@@ -178,6 +180,7 @@ var looks = map[string]any{
 	"GET /api/v1/incidents/{id}":  console.Incident{},
 	"GET /api/v1/tasks":           console.Tasks{},
 	"GET /api/v1/encryption":      console.Encryption{},
+	"GET /api/v1/networks":        []console.Network{},
 	"GET /api/v1/holds":           console.Holds{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 

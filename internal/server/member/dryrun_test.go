@@ -127,7 +127,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	d.once("/guests", "", `"name":"g","start":true,`+dryRunSpec)
 	a.sees("protected", protectedBy("a", "b"))
 	for route, body := range map[string]string{
-		"switchover": "", "protect": "", "renew": "", "reset": "", "suspend": "", "resume": "", "screen": "", "export": "", "export-stop": "",
+		"switchover": "", "protect": "", "renew": "", "reset": "", "reboot": "", "suspend": "", "resume": "", "screen": "", "export": "", "export-stop": "",
 		"stop-drill": "", "backup-stop": "", "backup-run": "", "cancel": "", "discard-memory": `"confirm":"off"`, "dump": `"path":"/var/tmp/core"`,
 		"balloon": `"memory_bytes":1048576`, "agent": `"command":"ping"`, "console": `"text":"x"`, "drill": `"address":"10.0.0.2/24","probes":["tcp:80"]`,
 		"fault": `"fault":"process","process":{"kind":"kill"},"confirm":"off"`, "drill-plan": `"schedule":"never"`, "backup": `"directory":"relative"`,

@@ -25,7 +25,7 @@ import (
 const (
 	north, south  = "kvm-north-01", "kvm-south-02"
 	picturesTake  = time.Hour
-	wardsThatRun  = 22 // of the 295 that are added last: each has two processes
+	wardsThatRun  = 22 // of the 195 that are added last: each has two processes
 	picturedGuest = "ehr-database"
 )
 
@@ -51,8 +51,8 @@ func pictured(t *testing.T) (all [][2]string) {
 	}...)
 }
 
-// `make pictures`: every page of a cluster with 0, 5 and 300 guests, in all views. The daemons are real, and guests' processes are stand-ins.
-// POLLUX_PICTURES is a regular expression for the names that are wanted, like ^5-guest. "readme" takes only the picture for docs/images/console.png.
+// `make pictures`: every page of a cluster with 0, 3 and 200 guests, in all views. The daemons are real, and guests' processes are stand-ins.
+// POLLUX_PICTURES is a regular expression for the names that are wanted, like ^3-guest. "readme" takes only the picture for docs/images/console.png.
 func TestPicturesOfACluster(t *testing.T) {
 	to, wanted := os.Getenv("POLLUX_SCREENSHOTS"), regexp.MustCompile(os.Getenv("POLLUX_PICTURES"))
 	if to == "" {
@@ -97,7 +97,7 @@ func TestPicturesOfACluster(t *testing.T) {
 	take := func(guests int) {
 		for _, p := range pictured(t) {
 			name := fmt.Sprintf("%d-%s", guests, p[0])
-			if !wanted.MatchString(name) || guests == 0 && strings.HasPrefix(p[1], "/guests/") {
+			if !wanted.MatchString(name) || name == "3-guest-failing" || guests == 0 && strings.HasPrefix(p[1], "/guests/") {
 				continue
 			}
 			chromium.Do(t, tab, name, chromedp.Navigate(at+p[1]), chromedp.WaitVisible(chromedp.CSS("h1")))
@@ -153,10 +153,8 @@ func TestPicturesOfACluster(t *testing.T) {
 	}
 	take(0)
 
-	create(picturedGuest, true, func(s *pact.Spec) { s.MemoryBytes, s.CPUs = 1<<30, 2 })
+	create(picturedGuest, true, func(s *pact.Spec) { s.MemoryBytes, s.CPUs = 1<<30, 2; s.Nets[0].VLAN = 20 })
 	create("pharmacy-dispensing-cabinets-interface-production", true, nil)
-	create("pacs", true, func(s *pact.Spec) { s.Hosts = s.Hosts[:1] })
-	create("lab-gateway", true, func(s *pact.Spec) { s.Cmdline = "broken" })
 	create("reports", false, nil)
 	note := "Patient records. Call the database team (ext. 4711) before a restart.\nAddress: 10.20.0.15"
 	ok(a.client.SetLabels(ctx, picturedGuest, console.LabelsRequest{AddTags: []string{"clinical", "tier-1"}, Note: &note}))
@@ -164,13 +162,15 @@ func TestPicturesOfACluster(t *testing.T) {
 	ok(a.client.Switchover(ctx, picturedGuest, console.SwitchoverRequest{Drill: "quarterly test, ticket 4711"}))
 	protected(picturedGuest)
 	protected("pharmacy-dispensing-cabinets-interface-production")
-	take(5)
+	take(3)
 
-	for n := 1; made < 300; n++ {
+	create("pacs", true, func(s *pact.Spec) { s.Hosts = s.Hosts[:1] })
+	create("lab-gateway", true, func(s *pact.Spec) { s.Cmdline = "broken" })
+	for n := 1; made < 200; n++ {
 		name := fmt.Sprintf("radiology-workstation-%03d", n)
 		if create(name, n <= wardsThatRun, nil); n <= wardsThatRun {
 			protected(name)
 		}
 	}
-	take(300)
+	take(200)
 }

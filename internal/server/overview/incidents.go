@@ -100,7 +100,9 @@ func (o *Overview) present(guest string) incident.Present {
 		return incident.Present{}
 	}
 	h := o.d.Reports().Health(a)
-	cutOff := slices.ContainsFunc(h.Reasons, func(r health.Reason) bool { return r.Code == health.NetworkLost || r.Code == health.CardSilent })
+	cutOff := slices.ContainsFunc(h.Reasons, func(r health.Reason) bool {
+		return r.Code == health.NetworkLost || r.Code == health.CardSilent || r.Code == health.VLANMissing
+	})
 	return incident.Present{Assignment: a, Crashed: a.Halted == pact.HaltCrash || h.Crash != nil, ReplicaCutOff: cutOff}
 }
 

@@ -4,9 +4,11 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	judge "github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
@@ -88,11 +90,26 @@ type guest struct {
 	Tags      []string       `json:"tags"`
 	Reasons   []reason       `json:"reasons"`
 	Addresses []link.Address `json:"addresses"`
-	Backups   struct {
-		Plan struct {
-			Host string `json:"host"`
-		} `json:"plan"`
+	Spec      struct {
+		CPUs        int             `json:"cpus"`
+		MemoryBytes uint64          `json:"memory_bytes"`
+		Disks       []pact.DiskSpec `json:"disks"`
+	} `json:"spec"`
+	Backups struct {
+		Plan    backupplan.Plan     `json:"plan"`
+		Policy  string              `json:"policy"`
+		Last    backupplan.Backup   `json:"last"`
+		Failure *backupplan.Failure `json:"failure"`
+		Overdue bool                `json:"overdue"`
 	} `json:"backups"`
+}
+
+// DiskBytes is the total size of the guest's disks.
+func (g guest) DiskBytes() (sum uint64) {
+	for _, d := range g.Spec.Disks {
+		sum += d.SizeBytes
+	}
+	return sum
 }
 
 // IPSummary is the guest's address in lists.

@@ -81,7 +81,7 @@ func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 
 // screenOrder gives a guest a screen, or takes it away.
 var screenOrder = order[*console.Guest]{
-	ID: "screen", Group: hardwareGroup, Title: "Screen",
+	ID: "screen", requires: "BIOS or UEFI firmware", Group: hardwareGroup, Title: "Screen",
 	Notice: "Adds or removes the screen, keyboard and mouse of %[1]s. Takes effect after its next stop.",
 	fits:   func(g *console.Guest) bool { return g.Spec.Firmware != "" },
 	Fields: []guestField{{Name: "screen", Label: "Screen", Choices: []string{"a screen", "none"}, Now: func(g *console.Guest) string {

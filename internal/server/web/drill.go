@@ -12,7 +12,7 @@ import (
 // The orders about drills.
 var (
 	drillOrder = order[*console.Guest]{
-		ID: "drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
+		ID: "drill", requires: "a running guest with a replica, and no other drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
 			return console.DrillRequest{Drill: drillOf(q)}
 		}),
 		Notice: "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s keeps its replica.",

@@ -60,6 +60,12 @@ var (
 				}
 				return notReadBack
 			})},
+			{Name: "unencrypted", Label: "Unencrypted backups after encrypted ones", Choices: []string{"Refuse", "Allow"}, Now: ofPlan(func(p *console.BackupPlan) any {
+				if p.AllowUnencrypted {
+					return "Allow"
+				}
+				return "Refuse"
+			})},
 		}),
 	}
 	adoptOrder = order[*console.Guest]{
@@ -71,7 +77,7 @@ var (
 		Notice: "Stops scheduled backups of %[1]s and their overdue alarm. Existing backups are kept.",
 	}
 	runPlanOrder = order[*console.Guest]{
-		ID: "backup-run", Group: copiesGroup, Title: "Back up now", checked: true, call: constant(api.RunBackupPlan, console.BackupOrder{}),
+		ID: "backup-run", requires: "a backup plan, a running or stopped guest, and no other backup", Group: copiesGroup, Title: "Back up now", checked: true, call: constant(api.RunBackupPlan, console.BackupOrder{}),
 		Notice: "Runs the backup plan of %[1]s now. The backup counts toward retention.",
 		fits:   func(g *console.Guest) bool { return (runs(g) || stopped(g)) && hasPlan(g) && !backsUp(g) },
 	}
@@ -93,7 +99,7 @@ func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 		When: q.text("when"), Zone: q.text("zone"), Directory: q.text("directory"), Host: q.text("host"),
 		Keep: whole("keep", 1), Calendar: calendarOf(q), FullEvery: whole("full_every", 1), OverdueAfterSeconds: int64(whole("overdue", 60)),
 		Check: q.Get("check") == readBack, NoFreeze: hasPlan(g) && g.Backups.Plan.NoFreeze,
-		LockSeconds: lockOf(q), AllowUnencrypted: hasPlan(g) && g.Backups.Plan.AllowUnencrypted,
+		LockSeconds: lockOf(q), AllowUnencrypted: q.Get("unencrypted") == "Allow",
 	}}
 }
 

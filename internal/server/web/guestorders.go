@@ -72,17 +72,18 @@ var orders = []order[*console.Guest]{
 	{ID: "start", Title: "Start", Notice: "Boots %[1]s. It can fail over once its replica is synchronized.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
 	{ID: "resume", Title: "Resume", Notice: "Resumes %[1]s from its saved state. It can fail over once its replica is synchronized.",
 		fits: func(g *console.Guest) bool { return suspended(g) && !waits(g) }, checked: true, call: constant(api.ResumeGuest, console.ResumeRequest{Wait: noWait})},
-	{ID: "switchover", keywords: "move migrate failover", Title: "Switch over", Notice: "Moves %[1]s to %[3]s. Connections stay open; clients see a pause of some milliseconds.",
+	{ID: "switchover", requires: "a running guest with a replica", keywords: "move migrate failover", Title: "Switch over", Notice: "Moves %[1]s to %[3]s. Connections stay open; clients see a pause of some milliseconds.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, foresee: consequences, call: constant(api.Switchover, console.SwitchoverRequest{Wait: noWait})},
 	{ID: "protect", Title: "Protect", Notice: "Creates a new replica of %[1]s on the other host. Users are not affected.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica == "" && len(g.Spec.Hosts) > 1 }, checked: true, call: constant(api.ProtectGuest, console.ProtectRequest{Wait: noWait})},
 	{ID: "stop", keywords: "shutdown", Title: "Stop", Notice: "Shuts down %[1]s with the ACPI power button. It is unavailable until you start it again.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
+	{ID: "reboot", requires: "a running guest", keywords: "restart", Title: "Reboot", Notice: "Shuts down %[1]s, by force after its stop timeout, and starts it with its pending hardware changes.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.RebootGuest, console.RebootRequest{Wait: noWait})},
 	{ID: "call-off", Title: "Cancel start", Notice: "%[1]s is not running, and stays stopped until you start it again.", fits: waits, checked: true, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
 	{ID: "leave-off", Title: "Confirm stop", Notice: "%[1]s stopped unexpectedly. Confirming the stop clears the alarm and stops counting downtime.",
 		fits: func(g *console.Guest) bool { return stopped(g) && g.Assignment.Halted != "" }, checked: true, call: constant(api.StopGuest, console.StopRequest{Wait: noWait})},
-	{ID: "reset", keywords: "restart reboot", Group: powerGroup, Title: "Reset", Notice: "Hard-resets %[1]s. Unsaved data is lost, and it is unavailable until it has booted.", Typed: true, fits: runs, checked: true, call: constant(api.ResetGuest, console.ResetRequest{})},
-	{ID: "suspend", Group: powerGroup, Title: "Suspend", Notice: "Pauses %[1]s and saves its memory on its hosts. It is unavailable until you resume it.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.SuspendGuest, console.SuspendRequest{Wait: noWait})},
-	{ID: "kill", Group: powerGroup, Title: "Force stop", Notice: "Powers off %[1]s immediately. Unsaved data is lost.", Typed: true, fits: runs,
+	{ID: "reset", requires: "a running guest", keywords: "restart reboot", Group: powerGroup, Title: "Reset", Notice: "Hard-resets %[1]s. Unsaved data is lost, and it is unavailable until it has booted.", Typed: true, fits: runs, checked: true, call: constant(api.ResetGuest, console.ResetRequest{})},
+	{ID: "suspend", requires: "a running guest", Group: powerGroup, Title: "Suspend", Notice: "Pauses %[1]s and saves its memory on its hosts. It is unavailable until you resume it.", Typed: true, fits: runs, checked: true, foresee: consequences, call: constant(api.SuspendGuest, console.SuspendRequest{Wait: noWait})},
+	{ID: "kill", requires: "a running guest", Group: powerGroup, Title: "Force stop", Notice: "Powers off %[1]s immediately. Unsaved data is lost.", Typed: true, fits: runs,
 		call: constant(api.StopGuest, console.StopRequest{Force: true, Wait: noWait})},
 	{ID: "discard-memory", Group: powerGroup, Title: "Discard saved memory", Notice: "Leaves %[1]s stopped, as after a power loss. Data not written to its disks is lost.", Typed: true, fits: suspended,
 		call: bind(api.DiscardMemory, func(g *console.Guest, _ *formValues) console.DiscardMemoryRequest {
@@ -101,19 +102,19 @@ var orders = []order[*console.Guest]{
 			return console.StartRequest{Host: q.text("host"), AcceptLoss: q.Get("accept_loss"), HostsOff: q.list("hosts_off"),
 				AcceptInconsistent: q.Get("accept_inconsistent") == "is accepted", Confirm: g.Name, Wait: noWait}
 		}).needs(api.AcceptLoss)},
-	{ID: "renew", Group: upkeepGroup, Title: "Upgrade to the installed version", Notice: "Replaces the replica of %[1]s with one that runs the version installed on %[3]s. Users are not affected. The guest is unprotected until the replica is synchronized.",
+	{ID: "renew", requires: "a running guest with a replica", Group: upkeepGroup, Title: "Upgrade to the installed version", Notice: "Replaces the replica of %[1]s with one that runs the version installed on %[3]s. Users are not affected. The guest is unprotected until the replica is synchronized.",
 		fits: func(g *console.Guest) bool { return runs(g) && g.Replica != "" }, checked: true, call: constant(api.RenewGuest, console.RenewGuestRequest{Wait: noWait})},
-	{ID: "agent", Group: upkeepGroup, Title: "Send guest agent command", Notice: "Sends a command to the guest agent in %[1]s. Frozen file systems block applications until they are thawed.", fits: runs,
+	{ID: "agent", requires: "a running guest", Group: upkeepGroup, Title: "Send guest agent command", Notice: "Sends a command to the guest agent in %[1]s. Frozen file systems block applications until they are thawed.", fits: runs,
 		Fields: []guestField{{Name: "command", Label: "Command", Choices: []string{"ping", "info", "version", "freeze", "thaw", "freeze-status", "shutdown"}}}, call: bind(api.CallAgent, func(_ *console.Guest, q *formValues) console.AgentRequest {
 			return console.AgentRequest{Command: q.text("command")}
 		}), answer: agentSaid},
-	{ID: "balloon", Group: upkeepGroup, Title: "Reclaim memory", Notice: "Limits the memory of %[1]s with the balloon driver. Too little memory slows it down.", fits: runs,
+	{ID: "balloon", requires: "a running guest", Group: upkeepGroup, Title: "Reclaim memory", Notice: "Limits the memory of %[1]s with the balloon driver. Too little memory slows it down.", fits: runs,
 		Fields: []guestField{{Name: "memory", Label: "Target memory (MiB)", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(g.Spec.MemoryBytes >> 20) }}},
 		call: bind(api.Balloon, func(_ *console.Guest, q *formValues) console.BalloonRequest {
 			return console.BalloonRequest{MemoryBytes: uint64(q.number("memory", 1<<20))}
 		})},
 	runPlanOrder,
-	{ID: "backup", Group: copiesGroup, Title: "Back up to a directory", Notice: "Writes a point-in-time backup of the disks of %[1]s to new files on the replica's host, or on %[2]s if there is no replica. " +
+	{ID: "backup", requires: "a running or stopped guest", Group: copiesGroup, Title: "Back up to a directory", Notice: "Writes a point-in-time backup of the disks of %[1]s to new files on the replica's host, or on %[2]s if there is no replica. " +
 		"With a guest agent, file systems are frozen briefly.",
 		fits: func(g *console.Guest) bool { return runs(g) || stopped(g) },
 		Fields: []guestField{{Name: "directory", Label: "Directory on that host", Must: true},
@@ -122,18 +123,18 @@ var orders = []order[*console.Guest]{
 			return console.BackupRequest{Directory: q.Get("directory"), Series: !strings.HasSuffix(q.Get("holds"), "as raw files")}
 		})},
 	stopBackupOrder, stopExportOrder,
-	{ID: "dump", Group: upkeepGroup, Title: "Dump memory", Notice: "Writes the memory of %[1]s, which is paused after a crash, to a new file on %[2]s.", fits: stands,
+	{ID: "dump", requires: "a guest that is paused after a crash", Group: upkeepGroup, Title: "Dump memory", Notice: "Writes the memory of %[1]s, which is paused after a crash, to a new file on %[2]s.", fits: stands,
 		Fields: []guestField{{Name: "path", Label: "File on the host", Must: true}}, call: bind(api.DumpMemory, func(_ *console.Guest, q *formValues) console.DumpRequest {
 			return console.DumpRequest{Path: q.text("path")}
 		})},
 	drillOrder, stopDrillOrder,
-	{ID: "test-move", Group: testsGroup, Title: "Test switchover", Notice: "Moves %[1]s to %[3]s and records it as a test in the guest's evidence. Connections stay open; clients see a pause of some milliseconds.",
+	{ID: "test-move", requires: "a running guest with a replica", Group: testsGroup, Title: "Test switchover", Notice: "Moves %[1]s to %[3]s and records it as a test in the guest's evidence. Connections stay open; clients see a pause of some milliseconds.",
 		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" },
 		Fields: []guestField{{Name: "drill", Label: "Test description", Help: "For example: quarterly test, ticket 4711", Must: true}},
 		call: bind(api.Switchover, func(_ *console.Guest, q *formValues) console.SwitchoverRequest {
 			return console.SwitchoverRequest{Drill: q.Get("drill"), Wait: noWait}
 		})},
-	{ID: "fault", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "Kills the process that runs %[1]s, to test failover. Unless %[1]s is fault tolerant, this causes an outage.",
+	{ID: "fault", requires: "a running guest", Group: testsGroup, Title: "Inject a fault", Typed: true, Notice: "Kills the process that runs %[1]s, to test failover. Unless %[1]s is fault tolerant, this causes an outage.",
 		fits: runs, call: bind(api.InjectFault, func(g *console.Guest, _ *formValues) console.FaultRequest {
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: "kill"}, Confirm: g.Name}
 		})},
@@ -147,7 +148,7 @@ var orders = []order[*console.Guest]{
 			{Name: "disks", Label: "Disk sizes (MiB)", Help: "Comma-separated. Append a size to add a disk", Now: diskSizes},
 			{Name: "bridges", Label: "NIC bridges", Help: "Comma-separated, such as dmz, lan/20 for VLAN 20. Append one to add a NIC", Now: bridges},
 		}, call: bind(api.SetHardware, hardware)},
-	{ID: "cpu", Group: hardwareGroup, Title: "CPU model", Notice: "Changes the CPU model of %[1]s at its next start.", fits: stopped,
+	{ID: "cpu", requires: "a stopped guest", Group: hardwareGroup, Title: "CPU model", Notice: "Changes the CPU model of %[1]s at its next start.", fits: stopped,
 		Fields: []guestField{
 			{Name: "policy", Label: "CPU model", Help: "pair (features common to its hosts), host, or a level such as x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }},
 			{Name: "os", Label: "Operating system", Help: "Windows gets the Hyper-V clock and timers", Choices: []string{"other", osWindows}, Now: func(g *console.Guest) string {
@@ -175,7 +176,7 @@ var orders = []order[*console.Guest]{
 			}
 			return r
 		})},
-	{ID: "cdrom", Group: hardwareGroup, Title: "CD-ROM", Notice: "Changes the ISO image in the CD-ROM drive of %[1]s. A drive can only be added while the guest is stopped.",
+	{ID: "cdrom", requires: "a CD-ROM drive, or a stopped guest to add one", Group: hardwareGroup, Title: "CD-ROM", Notice: "Changes the ISO image in the CD-ROM drive of %[1]s. A drive can only be added while the guest is stopped.",
 		fits:   func(g *console.Guest) bool { return g.Spec.CDROM.Drive || stopped(g) },
 		Fields: mediumFields(0), call: bind(api.SetCDROM, mediumIn(0))},
 	{ID: "cdrom-1", Group: hardwareGroup, Title: "Second CD-ROM", Notice: "Changes the ISO image in the second CD-ROM drive of %[1]s.",
@@ -220,7 +221,7 @@ var orders = []order[*console.Guest]{
 		call: bind(api.SetHardware, func(g *console.Guest, _ *formValues) console.SetHardwareRequest {
 			return console.SetHardwareRequest{Hardware: pact.Hardware{RemoveCards: []int{len(g.Assignment.Next().Nets) - 1}}}
 		})},
-	{ID: "delete", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
+	{ID: "delete", requires: "a stopped or suspended guest", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
 		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, call: bind(api.DeleteGuest, func(g *console.Guest, _ *formValues) console.DeleteRequest {
 			return console.DeleteRequest{Confirm: g.Name}
 		})},

@@ -65,12 +65,12 @@ var ofMachines = about[*station]{
 			call: bind(api.ResetMember, func(*station, *formValues) console.ResetMemberRequest {
 				return console.ResetMemberRequest{}
 			})},
-		{ID: "power", Title: "Query power state", Notice: "Queries the fence device of %[1]s for the power state. Changes nothing.",
+		{ID: "power", requires: "a fence device", Title: "Query power state", Notice: "Queries the fence device of %[1]s for the power state. Changes nothing.",
 			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
 			call: bind(api.TestFence, func(s *station, _ *formValues) console.FenceTestRequest {
 				return console.FenceTestRequest{Host: s.Name}
 			})},
-		{ID: "replace", Group: machineGroup, Title: "Replace host", Typed: true,
+		{ID: "replace", requires: "a host, and another one to replace it", Group: machineGroup, Title: "Replace host", Typed: true,
 			Notice: "Moves all guests of %[1]s to the replacement host while they run. Each is unprotected until its new replica is synchronized. " +
 				"Then %[1]s is permanently removed from the cluster.",
 			fits:   func(s *station) bool { return s.isHost() && len(s.Others) > 0 },
@@ -79,7 +79,7 @@ var ofMachines = about[*station]{
 			call: bind(api.ReplaceMember, func(s *station, q *formValues) console.ReplaceMemberRequest {
 				return console.ReplaceMemberRequest{By: q.Get("by"), Confirm: s.Name}
 			})},
-		{ID: "off", Group: machineGroup, Title: "Power off (fence)", Typed: true, Notice: "Cuts the power of %[1]s through its fence device. Guests running solo there are down until they are started elsewhere.",
+		{ID: "off", requires: "a fence device", Group: machineGroup, Title: "Power off (fence)", Typed: true, Notice: "Cuts the power of %[1]s through its fence device. Guests running solo there are down until they are started elsewhere.",
 			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
 			Fields: []field[*station]{{Name: "counted", Label: "If guests depend on it", Choices: []string{"it stays on", "it is switched off all the same"}}},
 			call: bind(api.TestFence, func(s *station, q *formValues) console.FenceTestRequest {

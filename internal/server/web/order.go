@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
@@ -29,6 +30,8 @@ type order[T any] struct {
 	keywords string
 	// fits says whether it makes sense now; nil: always.
 	fits func(T) bool
+	// requires describes fits, and is shown while the action is unavailable. Without it the action is hidden then, as is a "Cancel" with nothing to cancel.
+	requires string
 	// checked says that the API can tell without the fields whether it would be refused.
 	checked bool
 	// foresee tells what the API answers to that.
@@ -79,6 +82,7 @@ type offer struct {
 	Tab             guestTab // of Page, to return to
 	Now             string   // how a setting is
 	Inputs          []choice
+	Unavailable     string // why it is disabled
 	Against         string // why it would be refused now
 	Refused         bool   // it was
 	Foreseen        string // what else it would do
@@ -154,13 +158,21 @@ func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
 	return f
 }
 
-// offered are the orders that make sense now, and that the caller may give.
+// offered lists the actions or settings, including unavailable ones with their reasons. Read-only roles get none of those.
 func (a *about[T]) offered(t T, who caller, setting bool) (some []offer) {
 	for i := range a.orders {
 		o := &a.orders[i]
-		if o.Group.isSetting() == setting && o.offeredTo(who, t) {
-			some = append(some, a.offer(o, t))
+		fits := o.fits == nil || o.fits(t)
+		if o.Group.isSetting() != setting || !fits && o.requires == "" || !who.can(o.call) && who.Role != string(access.Operator) {
+			continue
 		}
+		f := a.offer(o, t)
+		if !who.can(o.call) {
+			f.Unavailable = "Requires the administrator role."
+		} else if !fits {
+			f.Unavailable = "Requires " + o.requires + "."
+		}
+		some = append(some, f)
 	}
 	return some
 }

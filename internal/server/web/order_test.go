@@ -190,7 +190,7 @@ func TestEveryOrderIsOffered(t *testing.T) {
 		"assignment": invented.M{"spec": invented.M{"disks": []invented.M{{}, {}}, "nets": []invented.M{{}, {}}, "hosts": []string{"a"}}}})
 	site.Set("/guests/exported", exported).Set("/guests/drives", drives)
 	site.Set("/guests/off", invented.M{"name": "off", "state": "stopped", "assignment": invented.M{"halted": "powered-off"}})
-	forOperators := strings.Fields("start resume switchover test-move stop call-off leave-off suspend discard-memory reset kill renew agent balloon backup-stop export-stop drill stop-drill")
+	forOperators := strings.Fields("start resume switchover test-move stop reboot call-off leave-off suspend discard-memory reset kill renew agent balloon backup-stop export-stop drill stop-drill")
 	for _, who := range []struct {
 		role       string
 		all, admin bool

@@ -3,9 +3,7 @@ package web
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/judge/health"
@@ -29,6 +27,9 @@ type row struct {
 	Percent, SecondsLeft float64
 	Known                bool // the rest of it
 	Unprotected, Max     float64
+	CPU                  float64 // percent; negative: unknown
+	DiskUsed             uint64
+	DiskKnown            bool
 	Tick                 bool // it can be chosen for an order
 }
 
@@ -317,86 +318,5 @@ func lookAlarms(v *visit) (*view, error) {
 	if len(all) > 0 {
 		o.Lead = "An alarm clears automatically when its cause is resolved."
 	}
-	return o, nil
-}
-
-// lookGuests shows all guests, a part of them at a time.
-func lookGuests(v *visit) (*view, error) {
-	rows, err := v.rows()
-	if err != nil {
-		return nil, err
-	}
-	q := v.URL.Query()
-	name, state, tag := q.Get("name"), q.Get("state"), q.Get("tag")
-	states := map[string]bool{}
-	var tags []string
-	for _, r := range rows {
-		states[r.State] = true
-		tags = append(tags, r.Tags...)
-	}
-	slices.Sort(tags)
-	risk, meant := 0, 0 // of those that are meant to run
-	all, coming, level := len(rows), v.coming(rows), protection(rows)
-	rows = slices.DeleteFunc(rows, func(r row) bool {
-		risk += b2i(r.Risk())
-		meant += b2i(r.Tone != quiet)
-		return !strings.Contains(r.Name, name) || state != "" && r.State != state || tag != "" && !slices.Contains(r.Tags, tag)
-	})
-	from, _ := strconv.Atoi(q.Get("from"))
-	from = max(0, min(from, len(rows)))
-	to := min(len(rows), from+guestsPerPage)
-	for i := from; i < to; i++ {
-		rows[i].Tick = v.who.can(api.OrderSeveral)
-	}
-	link := func(from int) string {
-		n := url.Values{"from": {strconv.Itoa(from)}}
-		if name != "" {
-			n.Set("name", name)
-		}
-		if state != "" {
-			n.Set("state", state)
-		}
-		if tag != "" {
-			n.Set("tag", tag)
-		}
-		return "/guests?" + n.Encode()
-	}
-	before, after := "", ""
-	if from > 0 {
-		before = link(max(0, from-guestsPerPage))
-	}
-	if to < len(rows) {
-		after = link(to)
-	}
-	which := count(len(rows), "guest", "guests")
-	if to-from < len(rows) {
-		which = fmt.Sprintf("Guests %d to %d of %d", from+1, to, len(rows))
-	}
-	o := &view{Heading: fmt.Sprintf("%d of %s not protected", risk, count(meant, "guest is", "guests are")), Tone: careful}
-	if meant < all {
-		o.Heading = fmt.Sprintf("%d of %s not protected", risk, count(meant, "guest that should run is", "guests that should run are"))
-	}
-	switch {
-	case all == 0:
-		o.Heading, o.Tone = "No guests yet", quiet
-	case meant == 0:
-		o.Heading, o.Tone = "No guests are running", quiet
-	case risk == 0:
-		o.Heading, o.Tone = "All running guests are "+level, well
-	}
-	names := make([]string, 0, len(states))
-	for s := range states {
-		names = append(names, s)
-	}
-	slices.Sort(names)
-	o.Body = struct {
-		Guests                                  []row
-		More, Which, Name, State, Before, After string
-		States                                  []string
-		Coming                                  []console.DiskJob
-		Tag                                     string
-		Tags                                    []string
-		Orders                                  []severalOrder
-	}{rows[from:to], "", which, name, state, before, after, names, coming, tag, slices.Compact(tags), severalFor(v.who)}
 	return o, nil
 }

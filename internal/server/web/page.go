@@ -7,7 +7,6 @@ import (
 	"embed"
 	"html/template"
 	"net/http"
-	"strings"
 
 	"github.com/pollux-ha/pollux/console"
 )
@@ -109,13 +108,14 @@ func (w *Web) show(rw http.ResponseWriter, r *http.Request, p page, given *view)
 
 // frame is what stands around a page.
 type frame struct {
-	Title, Host, Path, Section string
-	Main                       template.HTML
-	Digest                     string
-	Asked                      string // of the search
-	Who                        caller
-	Live, Bare                 bool
-	Members                    []Member
+	Title, Host, Path string
+	Sections, Pages   []tabLink
+	Main              template.HTML
+	Digest            string
+	Asked             string // of the search
+	Who               caller
+	Live, Bare        bool
+	Members           []Member
 }
 
 func (w *Web) send(rw http.ResponseWriter, v *visit, p page, made *rendered) {
@@ -124,11 +124,11 @@ func (w *Web) send(rw http.ResponseWriter, v *visit, p page, made *rendered) {
 		return
 	}
 	st, _ := v.status() // the frame does without
-	section, _, _ := strings.Cut(strings.TrimPrefix(v.URL.Path, "/"), "/")
 	f := frame{
-		Title: made.title, Host: st.Host, Path: v.URL.RequestURI(), Section: section, Main: template.HTML(made.main), Digest: digest(made.main),
+		Title: made.title, Host: st.Host, Path: v.URL.RequestURI(), Main: template.HTML(made.main), Digest: digest(made.main),
 		Who: v.who, Live: !p.fixed, Bare: p.name == "wall", Members: w.members(),
 	}
+	f.Sections, f.Pages = navigation(v.URL.Path, v.who)
 	if p.name == "search" {
 		f.Asked = v.URL.Query().Get("q")
 	}

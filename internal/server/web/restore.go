@@ -121,14 +121,14 @@ var diskOrders = []order[*console.Guest]{
 	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",
 		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, afterwards},
 		call:   bind(api.CloneGuest, restoreAsBody)},
-	{ID: "revert", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
+	{ID: "revert", requires: "a stopped guest with a snapshot", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
 		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
 		Fields: []guestField{whichSnapshot, {Name: "what", Label: "Revert", Choices: []string{allItHas, disksOnly}}, afterwards}},
-	{ID: "restore", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
+	{ID: "restore", requires: "a stopped guest", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
 		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), afterwards), call: bind(api.RestoreGuest, restoreBody)},
 	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
 		Fields: append(slices.Clone(whichBackup), newName, afterwards), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
-	{ID: "delete-snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
+	{ID: "delete-snapshot", requires: "a snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}
 		})},

@@ -141,6 +141,9 @@ func (s *search) pages() ([]thing, error) {
 	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
 		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag, and holds on restore points"),
 		page("Images", "/images", "library: upload an ISO image, OVA or disk image"),
+		page("Storage", "/storage", "datastores: capacity, free disk space and what uses it"),
+		page("Networks", "/networks", "bridges and VLANs, their guests, and the hosts that reach them"),
+		page("Restore points", "/backups", "the last backup of each guest"),
 		page("Placement", "/placement", "host pool and failover capacity")}
 	offer := func(p permission, pages ...thing) {
 		if s.who.can(p) {

@@ -22,6 +22,7 @@ var severalOrders = []severalOrder{
 	{"switchover", "Switch over", "Moves each guest to its replica's host. Connections stay open; clients see a pause of some milliseconds."},
 	{"protect", "Protect", "Creates a replica for each guest that has none. Users are not affected."},
 	{"stop", "Stop", "Shuts down the guests with the ACPI power button, in reverse start order. They are unavailable until you start them again."},
+	{"reboot", "Reboot", "Shuts down the guests and starts them again, with their pending hardware changes."},
 	{"reset", "Reset", "Hard-resets the guests. Unsaved data is lost."},
 	{"suspend", "Suspend", "Pauses the guests and saves their memory on their hosts. They are unavailable until you resume them."},
 	{"resume", "Resume", "Resumes the guests from their saved state."},

@@ -13,7 +13,7 @@ const (
 
 // trustOrder switches Secure Boot on or off, and adds a TPM.
 var trustOrder = order[*console.Guest]{
-	ID: "trust", Group: hardwareGroup, Title: "Secure Boot and TPM",
+	ID: "trust", requires: "UEFI firmware", Group: hardwareGroup, Title: "Secure Boot and TPM",
 	Notice: "Takes effect after the next stop of %[1]s. Suspend BitLocker first, or it will prompt for the recovery key. A TPM cannot be removed.",
 	fits:   func(g *console.Guest) bool { return g.Spec.Firmware == pact.FirmwareUEFI },
 	Fields: []guestField{

@@ -52,7 +52,11 @@ var shown = []struct {
 	{"wall", "/wall", invented.Night},
 	{"wall-calm", "/wall", invented.Calm},
 	{"alarms", "/alarms", invented.Night},
-	{"guests", "/guests", invented.Night},
+	{"guests", "/guests", inventory},
+	{"hosts", "/hosts", inventory},
+	{"storage", "/storage", inventory},
+	{"networks", "/networks", inventory},
+	{"backups", "/backups", inventory},
 	{"guest", "/guests/ehr-web", night},
 	{"guest-orders-open", "/guests/ehr-web", night},
 	{"guest-backup", "/guests/ehr-db/backups", night},
@@ -118,6 +122,8 @@ var shown = []struct {
 	{"manual-contents", "/manual/README", night},
 	{"missing", "/nothing", invented.Night},
 }
+
+func inventory() *invented.Site { return night().WithInventory() }
 
 func night() *invented.Site { return invented.Night().WithPast(time.Now()) }
 

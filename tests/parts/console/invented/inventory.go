@@ -1,0 +1,18 @@
+package invented
+
+// WithInventory adds networks and storage, some of which fail.
+func (s *Site) WithInventory() *Site {
+	use := func(guest string, gib uint64) M {
+		return M{"guest": guest, "provisioned_bytes": 2088 << 30, "disk_bytes": gib << 30, "snapshot_bytes": gib << 26}
+	}
+	return s.Set("/networks", []M{
+		{"name": "lan", "bridge": "lan", "guests": []string{"ehr-db", "ehr-web"}, "hosts": []M{{"host": "a", "state": "reachable"}, {"host": "b", "state": "unverified"}}},
+		{"name": "lan/20", "bridge": "lan", "vlan": 20, "guests": []string{"pacs"}, "hosts": []M{{"host": "a", "state": "reachable"},
+			{"host": "b", "state": "failing", "text": "b lacks the network lan/20: it receives no traffic there, while a does"}}},
+	}).Set("/storage", []M{
+		{"host": "a", "name": "default", "path": "/var/lib/pollux", "total_bytes": 4 << 40, "free_bytes": 1 << 40, "reserve_bytes": 10 << 30,
+			"provisioned_bytes": 6 * 2088 << 30, "disk_bytes": 2800 << 30, "snapshot_bytes": 175 << 30, "image_bytes": 60 << 30, "other_bytes": 37 << 30,
+			"guests": []M{use("ris", 1900), use("ehr-db", 600), use("mail", 200), use("lis", 60), use("ehr-web", 31), use("phone", 9)}},
+		{"host": "b", "name": "bulk", "path": "/srv/bulk", "problem": "no file system is mounted there"},
+	})
+}
