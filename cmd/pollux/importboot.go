@@ -120,7 +120,7 @@ func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 	switch {
 	case m.spec.Kernel != "" || m.spec.CDROM.Drive: // with a drive, a system is installed or repaired first
 	case m.spec.Firmware == pact.FirmwareBIOS && d.Firmware && m.images[0].boot(ctx) == diskimage.BootsEFI:
-		why = fmt.Errorf("disk %s has no BIOS boot code, so the guest would not boot: omit --firmware", m.images[0].name)
+		why = fmt.Errorf("disk %s has no BIOS boot code, so the guest would not boot: choose uefi with --firmware", m.images[0].name)
 	case m.spec.Firmware == pact.FirmwareUEFI && !d.Firmware:
 		for _, from := range m.images {
 			switch boot := from.boot(ctx); {

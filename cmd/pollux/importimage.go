@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
 
@@ -55,7 +54,14 @@ func importImageCommand() *cobra.Command {
 }
 
 func importImage(ctx context.Context, job images.ImportJob, progress func(disk int, done, total int64)) (*images.ImportPlan, error) {
+	if s := job.Options.Spec; s != nil {
+		job.Options.MemoryBytes, job.Options.CPUs, job.Options.Windows = s.MemoryBytes, s.CPUs, s.CPU.HyperV
+	}
 	d, archive, err := describeImage(ctx, job)
+	if err != nil && job.Describe { // the image may lack only a memory size, which the user enters next
+		job.Options.MemoryBytes = 1 << 30
+		d, archive, err = describeImage(ctx, job)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -67,18 +73,18 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 		o.noSandbox = errors.New("the host has no /dev/fuse")
 	}
 	plan := &images.ImportPlan{SourceNetworks: []string{}, Changes: []string{}}
-	source := d.Nets
-	d.Nets = nil
-	for i, n := range source {
+	for _, n := range d.Nets {
 		plan.SourceNetworks = append(plan.SourceNetworks, n.Network)
-		if i < len(job.Options.Networks) && job.Options.Networks[i] != "" {
-			o.bridges[strconv.Itoa(len(d.Nets))] = job.Options.Networks[i]
-			d.Nets = append(d.Nets, n)
-		} else {
-			d.Left = append(d.Left, domain.Left{What: fmt.Sprintf("NIC %d", i), Why: "omitted, because no network was selected for it"})
-		}
 	}
-	m, err := o.plan(ctx, d, archive)
+	var m *move
+	switch {
+	case job.Describe:
+		m, err = o.planSource(ctx, d, archive)
+	case job.Options.Spec != nil:
+		m, err = o.planSpec(ctx, d, archive, job.Options.Spec)
+	default:
+		m, err = o.planNetworks(ctx, d, archive, job.Options.Networks)
+	}
 	if err == nil {
 		err = m.refused
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
@@ -48,7 +49,7 @@ type Import struct {
 	disks []pact.DiskSpec // as planned
 }
 
-// NewImport checks that this host can import an image as a guest. It changes nothing.
+// NewImport checks that this host can import an image as a guest. It changes nothing. Without a guest, Plan describes the source VM.
 func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import, error) {
 	i, err := l.Find(name)
 	if err != nil {
@@ -69,14 +70,17 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil // until level 5
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
-			return nil, refuse("%w. Upload the driver ISO to this host", err)
+			return nil, refusal.At("virtio_win", refuse("%w. Upload the driver ISO to this host", err))
 		}
 	}
+	if m.job.Describe = guest == ""; m.job.Describe {
+		return m, nil
+	}
 	if _, err := os.Lstat(m.staging()); err == nil {
-		return nil, refuse("an import of %s is already running", guest)
+		return nil, refusal.At("guest", refuse("an import of %s is already running", guest))
 	}
 	if left, _ := os.ReadDir(l.p.Config.GuestDir(guest)); len(left) > 0 { // a missing directory is the normal case
-		return nil, refuse("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest))
+		return nil, refusal.At("guest", refuse("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest)))
 	}
 	return m, l.store.Fits(0)
 }

@@ -1,10 +1,12 @@
 package images
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // ImportOptions say how an OVA or a disk image becomes a guest. Zero values keep what an OVA describes.
@@ -73,4 +75,15 @@ func (p *ImportPlan) NewSince(reviewed *ImportPlan) string {
 		return ""
 	}
 	return "Import: " + p.Verdict + " " + strings.Join(found, ". ") + "."
+}
+
+// Adopt replaces the planned guest with one that the user has specified. That must begin with the image's disks.
+func (p *ImportPlan) Adopt(s pact.Spec) error {
+	for i, d := range p.Spec.Disks {
+		if i >= len(s.Disks) || s.Disks[i].SizeBytes != d.SizeBytes {
+			return refusal.At(pact.DiskField(i, "size_bytes"), fmt.Errorf("disk %d must have the %d bytes that it has in the image: grow or remove it after the import", i, d.SizeBytes))
+		}
+	}
+	p.Spec = s.Clone()
+	return nil
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
@@ -21,14 +20,8 @@ var ImportImage = declare(Declaration{
 	Roles: admins, Level: 4, Task: activity.Import,
 	Audit: logged("import", "began to import", "[{guest} from ]the image[ {name}]", opinfo.Data),
 }, func(c *call, q *console.ImportImageRequest, out *console.ImageImport) (action, error) {
-	if err := invalid(names.Guest(q.Guest)); err != nil {
+	if err := c.checkImport(q); err != nil {
 		return nil, err
-	}
-	if len(q.Networks) > pact.MaxNets {
-		return nil, console.Errorf(console.CodeInvalid, "a guest can have at most %d NICs", pact.MaxNets)
-	}
-	if _, exists := c.d.Node().Guest(q.Guest); exists {
-		return nil, fmt.Errorf("%w: %q", refusal.ErrExists, q.Guest)
 	}
 	job, err := c.Library.NewImport(c.name, q.Guest, q.ImportOptions)
 	if err != nil {
@@ -38,9 +31,15 @@ var ImportImage = declare(Declaration{
 	if err != nil {
 		return nil, err
 	}
-	plan.Spec.Hosts = []string{c.d.Name()}
-	if q.Replica != "" {
-		plan.Spec.Hosts = append(plan.Spec.Hosts, q.Replica)
+	if q.Guest == "" {
+		out.ImportPlan = *plan
+		return nil, nil
+	}
+	imageDisks := len(plan.Spec.Disks)
+	if plan.Spec.Hosts = c.importHosts(q); q.Spec != nil {
+		if err := invalid(plan.Adopt(*q.Spec)); err != nil {
+			return nil, err
+		}
 	}
 	create := console.CreateRequest{Name: q.Guest, Spec: plan.Spec, Start: q.Start}
 	var guest console.Guest
@@ -52,26 +51,62 @@ var ImportImage = declare(Declaration{
 		if err := c.record(q.Guest, map[string]any{"name": c.name, "hosts": plan.Spec.Hosts}); err != nil {
 			return err
 		}
-		c.beginImport(job, plan, create)
+		c.beginImport(job, plan, create, imageDisks, q.Spec != nil)
 		return nil
 	}, nil
 })
 
-// beginImport converts the disks as a task, and then creates the guest as the caller.
-func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, create console.CreateRequest) {
+func (c *call) importHosts(q *console.ImportImageRequest) []string {
+	if q.Replica == "" {
+		return []string{c.d.Name()}
+	}
+	return []string{c.d.Name(), q.Replica}
+}
+
+// checkImport refuses what it can before the image is read. It gives a spec without hosts the default ones.
+func (c *call) checkImport(q *console.ImportImageRequest) error {
+	if err := names.Guest(q.Guest); err != nil && (q.Guest != "" || !q.DryRun) {
+		return invalid(refusal.At("guest", err))
+	}
+	if len(q.Networks) > pact.MaxNets {
+		return invalid(refusal.At("networks", fmt.Errorf("a guest can have at most %d NICs", pact.MaxNets)))
+	}
+	if _, exists := c.d.Node().Guest(q.Guest); exists {
+		return refusal.At("guest", fmt.Errorf("%w: %q", refusal.ErrExists, q.Guest))
+	}
+	if q.Spec == nil {
+		return nil
+	}
+	if len(q.Spec.Hosts) == 0 {
+		q.Spec.Hosts = c.importHosts(q)
+	}
+	if q.Spec.Hosts[0] != c.d.Name() {
+		return invalid(refusal.At("hosts", fmt.Errorf("the first host must be %s, where the disks are converted", c.d.Name())))
+	}
+	return invalid(q.Spec.Validate())
+}
+
+// beginImport converts the image's disks as a task, and then creates the guest as the caller. If the caller has specified the
+// guest, the conversion chooses none of its devices.
+func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, create console.CreateRequest, imageDisks int, specified bool) {
 	detached := context.WithoutCancel(c.ctx)
 	ctx, cancel := context.WithCancelCause(detached)
 	task := c.d.Operators().Start(c.ctx, activity.Import.Task(c.what, create.Name, c.name))
 	task.Cancellable(cancel, c.op.Roles...)
 	progress := func(r images.ImportReport) {
-		task.Progress(r.Done, r.Total, fmt.Sprintf("converting disk %d of %d", r.Disk+1, len(create.Spec.Disks)))
+		task.Progress(r.Done, r.Total, fmt.Sprintf("converting disk %d of %d", r.Disk+1, imageDisks))
 	}
 	finish := func(converted *images.ImportPlan) (keep bool, err error) {
-		if len(converted.Spec.Disks) != len(create.Spec.Disks) {
-			return false, fmt.Errorf("the image has %d disks, and %d were planned", len(converted.Spec.Disks), len(create.Spec.Disks))
+		if len(converted.Spec.Disks) != imageDisks {
+			return false, fmt.Errorf("the image has %d disks, and %d were planned", len(converted.Spec.Disks), imageDisks)
 		}
-		create.Spec.Disks = slices.Clone(converted.Spec.Disks) // with their exact sizes
-		for i := range min(len(create.Spec.Nets), len(converted.Spec.Nets)) {
+		create.Spec = create.Spec.Clone()
+		for i, d := range converted.Spec.Disks {
+			if create.Spec.Disks[i].SizeBytes = d.SizeBytes; !specified { // an OVF may round the size of a compressed disk
+				create.Spec.Disks[i].Bus = d.Bus
+			}
+		}
+		for i := 0; !specified && i < min(len(create.Spec.Nets), len(converted.Spec.Nets)); i++ {
 			create.Spec.Nets[i].Model = converted.Spec.Nets[i].Model // Windows may have rejected the virtio drivers
 		}
 		err = c.delegate(c.r.WithContext(detached), CreateGuest.Request("", create), envelope{operator: c.operator}, nil)

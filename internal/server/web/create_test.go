@@ -16,12 +16,12 @@ func TestAGuestIsCreated(t *testing.T) {
 	site := invented.Calm()
 	w := New(site, nil)
 	_, page := get(t, w, "/create")
-	for _, text := range []string{`name="memory" value="4"`, `name="disk" value="40"`, "a has 28 GiB of memory and 1.5 TiB of disk space free.", "imaging, which a lacks", `<option value="lan" selected>`} {
+	for _, text := range []string{`name="memory" value="4 GiB"`, `name="disk" value="40 GiB"`, "a has 28 GiB of memory and 1.5 TiB of disk space free.", "imaging, which a lacks", `<option value="lan" selected>`} {
 		if !strings.Contains(page, text) {
 			t.Errorf("no %s in\n%s", text, page)
 		}
 	}
-	typed := url.Values{"name": {" ehr "}, "memory": {"1,5"}, "cpus": {"2"}, "disk": {"40", "", "1T"}, "net": {"lan", "", "dmz"}, "mac": {"", "", "52-54-00-12-34-56"}, "host": {"b"}, "copy": {"a"},
+	typed := url.Values{"name": {" ehr "}, "memory": {"1,5"}, "cpus": {"2"}, "disk": {"40", "1T"}, "net": {"lan", "dmz"}, "mac": {"", "52-54-00-12-34-56"}, "host": {"b"}, "copy": {"a"},
 		"boot": {"disk"}, "medium": {"/srv/debian 12.iso"}, "start": {"yes"}, "objective": {"30"}, "cpu": {"pair"}, "on_panic": {"restart"}, "start_after": {"db, dns"}}
 	a := post(w, "/create", typed)
 	all := site.Orders()
@@ -79,6 +79,10 @@ func TestAGuestIsCreatedWithWarnings(t *testing.T) {
 	}
 }
 
+func refusedAt(field, message string) *console.Error {
+	return &console.Error{Code: console.CodeRefused, Field: field, Message: message}
+}
+
 // What is wrong stands beside its field, and what was typed is kept.
 func TestAWrongGuestIsNotCreated(t *testing.T) {
 	good := url.Values{"name": {"ehr"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "net": {"lan"}, "mac": {""}, "host": {"b"}, "copy": {"a"}, "boot": {"disk"}, "cmdline": {""}}
@@ -87,25 +91,27 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		refusal                *console.Error
 	}{
 		{"name", "Ehr DB", "name", "", nil},
-		{"memory", "many", "memory", "enter a size in GiB", nil},
-		{"memory", "-4", "memory", "enter a size in GiB", nil},
-		{"memory", "NaN", "memory", "enter a size in GiB", nil},
+		{"memory", "many", "memory", "enter one size", nil},
+		{"memory", "-4", "memory", "enter one size", nil},
+		{"memory", "NaN", "memory", "enter one size", nil},
 		{"memory", "9000000000000", "memory", "", nil},
 		{"cpus", "65", "cpus", "1 to 64", nil},
-		{"disk", "big", "disk-0", "enter a size in GiB", nil},
-		{"disk", "", "disk-0", "nothing to boot from", nil},
+		{"disk", "big", "disk-0", "enter one size", nil},
+		{"disk", "", "disk-0", "enter one size", nil},
 		{"mac", "zz", "mac-0", "", nil},
 		{"copy", "b", "copy", "on a different host", nil},
 		{"medium", "relative\x00.iso", "medium", "", nil},
 		{"kernel", "/srv/vmlinuz", "boot", "UEFI does not use", nil},
 		{"boot", "kernel", "kernel", "enter the kernel", nil},
 		{"objective", "often", "objective", "not a non-negative number", nil},
-		{"name", "ehr", "name", "already", console.Errorf(console.CodeExists, "it exists")},
-		{"name", "ehr", "net-0", "the MAC address", console.Errorf(console.CodeRefused, "refused: NIC 0: the guest his already has the MAC address 02 on lan")},
-		{"name", "ehr", "net-0", "no bridge", console.Errorf(console.CodeRefused, "refused: a and b: network card 0: this host has no bridge \"lan\"")},
-		{"name", "ehr", "memory", "has 1 GiB", console.Errorf(console.CodeRefused, "refused: a and b: the guest needs 64 GiB of memory, but this host has 1 GiB")},
-		{"name", "ehr", "disk-0", "has 50 GiB", console.Errorf(console.CodeRefused, "refused: a: the guest's disks can grow to 9 TiB, but the file system of /s has 50 GiB")},
-		{"name", "ehr", "medium", "no such file", console.Errorf(console.CodeRefused, "refused: a: no medium: no such file")},
+		{"name", "ehr", "name", "already", refusedAt("name", "it already exists")},
+		{"name", "ehr", "mac-0", "the MAC address", refusedAt("nets.0.mac", "refused: NIC 0: the guest his already has the MAC address 02 on lan")},
+		{"name", "ehr", "net-0", "no bridge", refusedAt("nets.0.bridge", "refused: a and b: network card 0: this host has no bridge \"lan\"")},
+		{"name", "ehr", "memory", "has 1 GiB", refusedAt("memory_bytes", "refused: a and b: the guest needs 64 GiB of memory, but this host has 1 GiB")},
+		{"name", "ehr", "disk-0", "has 50 GiB", refusedAt("disks.0.size_bytes", "refused: a: the guest's disks can grow to 9 TiB, but the file system of /s has 50 GiB")},
+		{"medium", "/x.iso", "medium", "no such file", refusedAt("cdrom", "refused: a: no medium: no such file")},
+		{"name", "ehr", "secure_boot", "firmware", refusedAt("trust", "unsuitable firmware")},
+		{"name", "ehr", "", "kernel", refusedAt("", "a word such as kernel names no field")},
 		{"name", "ehr", "", "no quorum", console.Errorf(console.CodeNoQuorum, "no quorum")},
 	} {
 		site := invented.Calm()
@@ -153,28 +159,6 @@ func TestOnlyAdministratorsCreate(t *testing.T) {
 	}
 }
 
-// An import is a command that is safe to paste.
-func TestImportIsACommand(t *testing.T) {
-	for _, c := range []struct {
-		q    url.Values
-		want string // "": none is made
-	}{
-		{url.Values{"name": {"ehr"}, "what": {"machine"}, "host": {"a"}, "copy": {"b"}, "file": {"/srv/ehr.ova"}}, `pollux guest import ehr /srv/ehr.ova`},
-		{url.Values{"name": {"ehr"}, "what": {"machine"}, "host": {"a"}, "copy": {""}, "file": {"/srv/it's; reboot.ova"}, "start": {"yes"}, "from": {"VM Network", ""}, "to": {"lan", ""}},
-			`pollux guest import ehr '/srv/it'\''s; reboot.ova' --bridge 'VM Network=lan' --start --hosts a`},
-		{url.Values{"name": {"ehr"}, "what": {"image"}, "host": {"a"}, "copy": {"b"}, "file": {"/srv/ehr.qcow2"}}, `pollux disk import /srv/ehr.qcow2 /var/lib/pollux/guests/ehr/disk0.raw`},
-		{url.Values{"name": {"ehr"}, "host": {"a"}, "file": {"ehr.ova"}}, ""},
-		{url.Values{"name": {"-x"}, "host": {"a"}, "file": {"/ehr.ova"}}, ""},
-		{url.Values{"name": {"ehr"}, "host": {"c"}, "file": {"/ehr.ova"}}, ""},
-		{url.Values{"name": {"ehr"}, "host": {"a"}, "file": {"/ehr.ova"}, "from": {"a=b"}, "to": {"lan"}}, ""},
-		{url.Values{"name": {"ehr"}, "host": {"a"}, "file": {"/ehr.ova"}, "from": {"x"}, "to": {""}}, ""},
-	} {
-		status, page := get(t, New(invented.Calm(), nil), "/import?"+c.q.Encode())
-		_, line, _ := strings.Cut(page, `class="command">`)
-		line, _, _ = strings.Cut(line, "</pre>")
-		line = strings.NewReplacer("&#39;", "'", "&#34;", `"`, "&amp;", "&").Replace(line)
-		if status != http.StatusOK || line != c.want {
-			t.Errorf("%v: %d %q, wanted %q", c.q, status, line, c.want)
-		}
-	}
+func TestNothingToBootFrom(t *testing.T) {
+	openForm(t, invented.Calm(), "/create").submit("name", "x", "remove", "disk-row0").submit().shows("nothing to boot from")
 }

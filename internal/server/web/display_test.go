@@ -38,9 +38,4 @@ func TestFormsGiveAScreen(t *testing.T) {
 			t.Errorf("%s: %v", more, site.Orders())
 		}
 	}
-	site := invented.Calm().Set("/guests/pacs", invented.WithScreen("pacs"))
-	post(New(site, nil), "/guests/pacs/do/screen", url.Values{"screen": {"none"}})
-	if all := site.Orders(); len(all) != 1 || all[0].Path != "/guests/pacs/hardware" || all[0].Body["screen"] != false {
-		t.Errorf("it is taken away: %v", all)
-	}
 }

@@ -1,100 +1,69 @@
 package web
 
 import (
-	"crypto/sha256"
+	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
-// imageImport is the form that imports an image of the library. It is submitted twice: to review the guest, and to create it.
-type imageImport struct {
-	Sheet sheet
-	Plan  *console.ImageImport // nil: there is nothing to review yet
-	// Reviewed identifies the request that Plan is for.
-	Reviewed string
+// importEditor is the form of a new guest, filled in from an image. It is submitted twice: to review the guest, and to import it.
+type importEditor struct {
+	editor
+	// source is the VM in the image. The form carries it along, because reading an image can take minutes.
+	source images.ImportPlan
+	page   editorPage
+}
+
+type importReview struct {
+	Verdict          string
+	Hardware         []option
+	Actions, Changes []string
+}
+
+func newImportEditor(source images.ImportPlan, q url.Values) *importEditor {
+	e := &importEditor{source: source}
+	e.editor = editor{q: q, wrong: faults{}, base: source.Spec, restrict: e.limits}
+	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks}) // it came as JSON
+	e.page.Hidden = map[string]string{"source": string(text)}
+	return e
+}
+
+func (e *importEditor) limits(k *deviceKind, n int) (r restriction) {
+	if k == diskRows {
+		return restriction{note: "From the image. It can grow after the import.", locked: []string{"disk"}, stays: true}
+	}
+	if network := e.sourceNetwork(n); network != "" {
+		r.note = "In the source VM: " + network
+	}
+	return r
+}
+
+func (e *importEditor) sourceNetwork(nic int) string {
+	if nic < len(e.source.SourceNetworks) {
+		return e.source.SourceNetworks[nic]
+	}
+	return ""
+}
+
+func describeImage(v *visit, o images.ImportOptions) (source images.ImportPlan, err error) {
+	err = v.run(api.ImportImage.Request(v.PathValue("name"), console.ImportImageRequest{ImportOptions: o, DryRun: true}), &source)
+	return source, inFormTerms(err)
 }
 
 func lookImageImport(v *visit) (*view, error) {
-	if err := v.require(api.ImportImage); err != nil {
+	image, err := findImage(v)
+	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
 		return nil, err
 	}
-	return imageImportView(v, nil, imageImport{}, nil)
-}
-
-func takeImageImport(v *visit, q url.Values) (string, *view, error) {
-	r, wrong := importRequest(q)
-	var b imageImport
-	if len(wrong) == 0 {
-		text, _ := json.Marshal(r) // it has only strings and numbers
-		digest, plan := fmt.Sprintf("%x", sha256.Sum256(text)), &console.ImageImport{}
-		r.DryRun = q.Get("reviewed") != digest
-		switch err := v.run(api.ImportImage.Request(v.PathValue("name"), r), plan); {
-		case err != nil && asError(err).Code == console.CodeExists:
-			wrong.put("name", "a guest with this name already exists")
-		case err != nil:
-			wrong.put("", strings.TrimPrefix(asError(err).Message, "refused: "))
-		case !r.DryRun:
-			return "/tasks", nil, nil
-		default:
-			b.Plan, b.Reviewed = plan, digest
-		}
-	}
-	answer, err := imageImportView(v, q, b, wrong)
-	return "", answer, err
-}
-
-func importRequest(q url.Values) (r console.ImportImageRequest, wrong faults) {
-	wrong = faults{}
-	text := func(name string) string { return strings.TrimSpace(q.Get(name)) }
-	r = console.ImportImageRequest{Guest: text("name"), Replica: text("copy"), Start: q.Get("start") == startNow}
-	r.NICModel = pact.NICModel(q.Get("model"))
-	r.Windows, r.DiskBus, r.VirtioWin = q.Get("os") == osWindows, pact.Bus(q.Get("bus")), strings.TrimPrefix(q.Get("drivers"), images.Prefix)
-	wrong.add("name", names.Guest(r.Guest))
-	var err error
-	if text("memory") != "" {
-		r.MemoryBytes, err = gibibytes(text("memory"), pact.MaxMemoryBytes)
-		wrong.add("memory", err)
-	}
-	if text("cpus") != "" {
-		if r.CPUs, err = strconv.Atoi(text("cpus")); err != nil || r.CPUs < 1 || r.CPUs > pact.MaxCPUs {
-			wrong.add("cpus", fmt.Errorf("a guest must have 1 to %d vCPUs", pact.MaxCPUs))
-		}
-	}
-	vlans := values(q, "vlan", len(q["net"]))
-	for i, net := range q["net"] {
-		if net = strings.TrimSpace(net); net != "" {
-			wrong.add(numbered("net", i), names.Network(net))
-		}
-		if vlan := strings.TrimSpace(vlans[i]); vlan != "" && net == "" {
-			wrong.add(numbered("net", i), errors.New("select the network that carries the VLAN"))
-		} else if vlan != "" {
-			_, err := parseVLAN(vlan)
-			wrong.add(numbered("vlan", i), err)
-			net += "/" + vlan
-		}
-		r.Networks = append(r.Networks, net)
-	}
-	for len(r.Networks) > 0 && r.Networks[len(r.Networks)-1] == "" { // so that the rows which the review adds change nothing
-		r.Networks = r.Networks[:len(r.Networks)-1]
-	}
-	return r, wrong
-}
-
-// imageImportView shows the form. q is nil before it was first submitted.
-func imageImportView(v *visit, q url.Values, b imageImport, wrong faults) (*view, error) {
-	image, err := findImage(v)
+	source, err := describeImage(v, images.ImportOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -102,68 +71,173 @@ func imageImportView(v *visit, q url.Values, b imageImport, wrong faults) (*view
 	if err != nil {
 		return nil, err
 	}
-	st, _ := v.status() // site has got it
-	var replicas []option
-	for _, h := range s.Hosts {
-		if h.Name != st.Host {
-			replicas = append(replicas, option{h.Name, h.Name})
+	e := newImportEditor(source, specValues(source.Spec))
+	e.propose(s, image)
+	return e.view(v, s), nil
+}
+
+var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
+
+// propose completes the source VM. It does not guess which network a NIC of an OVA belongs on, and does not start the guest.
+func (e *importEditor) propose(s *site, image console.Image) {
+	q, from := e.q, e.base
+	name, _, _ := strings.Cut(strings.ToLower(image.Name), ".")
+	q.Set("name", strings.Trim(notInNames.ReplaceAllString(name, "-"), "-"))
+	q.Set("screen", ticked)
+	q.Set("cpu", from.CPU.Policy)
+	q.Set("on_panic", string(from.OnPanic))
+	q.Set("on_poweroff", string(from.OnPoweroff))
+	if from.CPU.HyperV {
+		q.Set("os", osWindows)
+	} else {
+		q.Set("clock", from.Clock)
+	}
+	if i := slices.IndexFunc(s.Hosts, func(h hostRoom) bool { return h.Name != s.Self }); i >= 0 {
+		q.Set("copy", s.Hosts[i].Name)
+	}
+	networks, _ := s.networks()
+	for i := range from.Nets {
+		if slices.Contains(networks, e.sourceNetwork(i)) {
+			q["net"][i] = e.sourceNetwork(i)
 		}
 	}
-	replicas = orNone(replicas, noCopy)
-	bare, fromSource := image.Kind == images.Disk, "Empty: as in the source VM"
-	if bare {
-		fromSource = ""
-	}
-	if q == nil {
+	q["bus"], q["model"] = slices.Repeat([]string{automatic}, len(from.Disks)), slices.Repeat([]string{automatic}, len(from.Nets))
+	if image.Kind == images.Disk {
 		proposal := s.proposal()
-		q = url.Values{"copy": {replicas[0].Value}, "net": proposal["net"], "start": {startNow}}
-		if bare {
-			q["memory"], q["cpus"] = proposal["memory"], proposal["cpus"]
+		q["memory"], q["cpus"], q["net"] = proposal["memory"], proposal["cpus"], proposal["net"]
+	}
+}
+
+func takeImageImport(v *visit, q url.Values) (string, *view, error) {
+	var source images.ImportPlan
+	if json.Unmarshal([]byte(q.Get("source")), &source) != nil { // a form of an earlier release
+		o, err := lookImageImport(v)
+		return "", o, err
+	}
+	e := newImportEditor(source, q)
+	if !e.editRows() {
+		if begun, err := e.submit(v); err != nil {
+			e.refused(err)
+		} else if begun {
+			return "/tasks", nil, nil
 		}
 	}
-	var sources []string
-	if b.Plan != nil {
-		sources = b.Plan.SourceNetworks
+	s, err := v.site()
+	if err != nil {
+		return "", nil, err
 	}
-	nets := group{Title: "Network", Told: "A NIC without a network is omitted."}
-	rows := values(q, "net", max(1, len(sources)))
-	vlans := values(q, "vlan", len(rows))
-	for i, net := range rows[:min(len(rows), pact.MaxNets)] {
-		in := input{Name: "net", ID: numbered("net", i), Label: fmt.Sprintf("NIC %d network", i), Value: net, Options: s.networkOptions(net)}
-		if i < len(sources) && sources[i] != "" {
-			in.Help = "In the source VM: " + sources[i]
+	return "", e.view(v, s), nil
+}
+
+// submit begins the import if the user has confirmed its review, and otherwise prepares that review.
+func (e *importEditor) submit(v *visit) (begun bool, err error) {
+	drivers := strings.TrimPrefix(e.text("drivers"), images.Prefix)
+	if drivers != "" {
+		e.q.Set("os", osWindows)
+	}
+	if e.createRequest(); len(e.wrong) > 0 {
+		return false, nil
+	}
+	if err := e.chooseDevices(v, drivers); err != nil {
+		return false, err
+	}
+	guest := e.createRequest()
+	r := console.ImportImageRequest{Guest: guest.Name, Start: guest.Start, ImportOptions: images.ImportOptions{Spec: &guest.Spec, VirtioWin: drivers}}
+	token, confirmed := e.confirms(r)
+	r.DryRun = !confirmed
+	var plan console.ImageImport
+	if err := v.run(api.ImportImage.Request(v.PathValue("name"), r), &plan); err != nil || confirmed {
+		return err == nil, inFormTerms(err)
+	}
+	e.q.Set("screen", tick(guest.Spec.Screen))
+	e.page.Hidden["reviewed"], e.page.Import, e.page.Warnings = token, reviewImport(guest, plan.ImportPlan), plan.Warnings
+	return false, nil
+}
+
+// chooseDevices replaces automatic buses and models with those that suit the operating system and its drivers.
+func (e *importEditor) chooseDevices(v *visit, drivers string) error {
+	chosen, windows := e.source, e.text("os") == osWindows
+	if e.hasAutomatic() && (drivers != "" || windows != e.base.CPU.HyperV) {
+		var err error
+		if chosen, err = describeImage(v, images.ImportOptions{Windows: windows, VirtioWin: drivers}); err != nil {
+			return err
 		}
-		vlan := vlanInput(i, vlans[i])
-		vlan.Help = "Empty: as in the source VM, or untagged"
-		nets.Inputs = append(nets.Inputs, in, vlan)
 	}
-	b.Sheet = sheet{Button: "Review", Back: "/images", Groups: []group{
-		{Inputs: []input{
-			{Name: "name", Label: "Guest name", Value: q.Get("name"), Must: true, Help: "Lowercase letters, digits and hyphens"},
-			{Name: "memory", Label: "Memory (GiB)", Value: q.Get("memory"), Kind: "number", Must: bare, Help: fromSource},
-			{Name: "cpus", Label: "vCPUs", Value: q.Get("cpus"), Kind: "number", Must: bare, Help: fromSource},
-			{Name: "copy", Label: "Replica host", Value: q.Get("copy"), Options: replicas},
-		}},
-		nets,
-		{Title: "Boot", Inputs: []input{
-			{Name: "os", Label: "Operating system", Value: q.Get("os"), Options: []option{{"", "Linux, or as in the source VM"}, {osWindows, "Windows"}}},
-			{Name: "bus", Label: "Disk bus", Value: q.Get("bus"), Options: []option{{"", "Automatic"}, {string(pact.BusVirtio), "virtio"}, {string(pact.BusSATA), "SATA"}, {string(pact.BusNVMe), "NVMe"}}},
-			{Name: "model", Label: "NIC model", Value: q.Get("model"), Options: []option{{"", "Automatic"}, {string(pact.NICVirtio), "virtio"}, {string(pact.NICE1000), "Intel e1000"}}},
-			{Name: "drivers", Label: "Install Windows drivers from", Value: q.Get("drivers"), Options: s.ISOs, Help: "The virtio-win ISO image"},
-			{Name: "start", Label: "Start after the import", Value: q.Get("start"), Kind: "check"},
-		}},
+	for _, column := range []string{"bus", "model"} {
+		for i, value := range e.q[column] {
+			if value == automatic {
+				e.q[column][i] = specValues(chosen.Spec).Get(column)
+			}
+		}
+	}
+	return nil
+}
+
+func reviewImport(guest console.CreateRequest, plan images.ImportPlan) *importReview {
+	s := guest.Spec
+	r := &importReview{Verdict: plan.Verdict, Hardware: []option{
+		{guest.Name + map[bool]string{true: ", started after the import", false: ", not started"}[guest.Start], "Guest"},
+		{strings.Join(s.Hosts, ", ") + " (" + string(cmp.Or(s.Mode, pact.Checkpoints)) + ")", "Hosts"},
+		{exactSize(s.MemoryBytes) + ", " + count(s.CPUs, "vCPU", "vCPUs") + ", " + strings.ToUpper(s.Firmware) + " with " + s.Trust.Words(), "System"},
 	}}
-	o := &view{Heading: "Import " + image.Name, Lead: "The disks are converted on " + st.Host + ", where the guest first starts. The image stays in the library."}
-	if !slices.Contains(image.Hosts, st.Host) {
-		o.Lead, o.Tone = "This member does not have the image. Open the console of "+listed(image.Hosts, "or")+" to import it.", careful
+	for _, k := range deviceKinds {
+		for i, row := range k.rows(specValues(s)) {
+			r.Hardware = append(r.Hardware, option{k.summary(row), k.label(i)})
+		}
 	}
-	if b.Plan != nil {
-		o.Heading, o.Lead, b.Sheet.Button = "Review the import of "+image.Name, "Nothing has been imported yet. A changed form is reviewed again.", "Import"
+	for _, note := range plan.Actions {
+		r.Actions = append(r.Actions, flagsAsFields(note))
 	}
-	if len(wrong) > 0 {
-		o.Heading, o.Tone, o.status = image.Name+" was not imported", careful, http.StatusBadRequest
+	for _, note := range plan.Changes {
+		r.Changes = append(r.Changes, flagsAsFields(note))
 	}
-	wrong.at(&b.Sheet)
-	o.Body = b
-	return o, nil
+	return r
+}
+
+var (
+	// flagOrCommand matches a flag with its argument, or else a quoted command, whose flags stay.
+	flagOrCommand = regexp.MustCompile("`--([a-z-]+)[^`]*`|`[^`]*`|\\B--([a-z-]+)(?: \\d+=[A-Z]+|=false)?")
+	// importFields are the form's equivalents of the flags of `pollux guest import`.
+	importFields = map[string]string{
+		"mac": "MAC address", "uuid": "UUID", "smbios": "Serial number", "screen": "Screen", "bridge": "Network", "firmware": "Firmware", "memory": "Memory",
+		"cdrom": "ISO image", "virtio-win": "Windows drivers", "disk-bus": "Bus", "net-model": "Model", "secure-boot": "Secure Boot", "tpm": "TPM 2.0",
+	}
+)
+
+// flagsAsFields rewords advice that the importer shares with the command line.
+func flagsAsFields(text string) string {
+	return flagOrCommand.ReplaceAllStringFunc(text, func(found string) string {
+		parts := flagOrCommand.FindStringSubmatch(found)
+		switch flag := parts[1] + parts[2]; {
+		case flag == "":
+			return found
+		case found == "`--firmware uefi`":
+			return "UEFI"
+		case importFields[flag] != "":
+			return "the " + importFields[flag] + " field"
+		}
+		return "`pollux guest import " + strings.Trim(found, "`") + "`"
+	})
+}
+
+func inFormTerms(err error) error {
+	if err == nil {
+		return nil
+	}
+	e := *asError(err)
+	if e.Message = flagsAsFields(e.Message); e.Field == "guest" {
+		e.Field = "name"
+	}
+	return &e
+}
+
+func (e *importEditor) view(v *visit, s *site) *view {
+	image := v.PathValue("name")
+	e.q.Set("host", s.Self)
+	e.page.Sheet = sheet{Button: "Review", Back: "/import", Groups: e.newGuestGroups(s, s.Self)}
+	o := &view{Heading: "Import " + image, Lead: "The disks are converted on " + s.Self + ", where the guest first starts. The image stays in the library."}
+	if e.page.Import != nil {
+		o.Heading, o.Lead, e.page.Sheet.Button = "Review the import of "+image, "Nothing has been imported yet. Further edits are reviewed again.", "Import"
+	}
+	return e.show(o, e.page, image+" was not imported")
 }

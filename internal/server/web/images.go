@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"errors"
+	"net/http"
 	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/judge/images"
@@ -14,6 +15,8 @@ import (
 type library struct {
 	Images               []libraryRow
 	MayUpload, MayDelete bool
+	// Importing shows only what can be imported, and leads from an upload to its import.
+	Importing bool
 	// Witness says that this member stores no images. Hosts are the consoles that take uploads instead.
 	Witness bool
 	Hosts   []Member
@@ -53,6 +56,20 @@ func lookImages(v *visit) (*view, error) {
 	}
 	return &view{Heading: count(len(all), "image", "images"), Lead: "The cluster copies an ISO image to the hosts that need it. An OVA or a disk image stays on one host, where it is imported.", Body: b}, nil
 }
+
+// lookImport is the first step of an import: choose an image, or upload one.
+func lookImport(v *visit) (*view, error) {
+	o, err := lookImages(v)
+	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
+		return nil, err
+	}
+	b := o.Body.(library)
+	b.Importing, b.Images = true, slices.DeleteFunc(b.Images, func(r libraryRow) bool { return r.Kind == images.ISO })
+	return &view{Heading: "Import a guest", Lead: "Shut down the source VM and export it. Then upload the OVA, the OVF with its disks, or a disk image.", Body: b}, nil
+}
+
+// keepAlive is posted during an upload. Like any POST, it renews the session.
+func keepAlive(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(http.StatusNoContent) }
 
 var ofImages = about[console.Image]{
 	word: "image", page: "/images/", after: "/images", listed: true,

@@ -10,12 +10,32 @@ import (
 // input is a field of a form as people see it.
 type input struct {
 	Name, Label, Help string
-	Kind              string // "": a line of text; "area": several lines; "secret"; "unseen", a secret that is seen while it is typed; "check"; "number"
+	Kind              string // "": a line of text; "area": several lines; "secret"; "unseen", a secret that is seen while it is typed; "check"; "number"; "hidden"
 	Value             string
 	Options           []option // it is one of these
 	Must              bool
 	Wrong             string // what is wrong with it
 	ID                string // empty: the name
+	Field             string // what the API's errors call it, if not by its ID
+	Hint              string // is shown while it is empty
+	Row               string // the title of its row
+	Locked            bool
+}
+
+// with sets the value. A list that lacks it gains it, or the browser would silently send another.
+func (i input) with(value string) input {
+	if i.Value = value; i.Options != nil && value != "" && !slices.ContainsFunc(i.Options, func(o option) bool { return o.Value == value }) {
+		i.Options = append([]option{{value, value}}, i.Options...)
+	}
+	return i
+}
+
+// inputRow has the fields of one device.
+type inputRow struct {
+	Title, Note string
+	Key         string // its ID, and the value of its Remove button
+	Stays       bool   // that button is disabled
+	Inputs      []input
 }
 
 // option is one of several values, and how people call it.
@@ -25,8 +45,18 @@ type option struct{ Value, Label string }
 type group struct {
 	Title, Told string
 	Inputs      []input
+	Rows        []inputRow
 	More        string // what a further row of it is called, which a button adds
 	Folded      bool   // most people leave it as it is
+}
+
+func (g group) all() (all []*input) {
+	for _, row := range append([]inputRow{{Inputs: g.Inputs}}, g.Rows...) {
+		for i := range row.Inputs {
+			all = append(all, &row.Inputs[i])
+		}
+	}
+	return all
 }
 
 // sheet is a form whose fields tell what is wrong with them, and which keeps what was typed.
@@ -40,9 +70,9 @@ type sheet struct {
 // Errors are the fields with which something is wrong.
 func (s sheet) Errors() (all []input) {
 	for _, g := range s.Groups {
-		for _, i := range g.Inputs {
+		for _, i := range g.all() {
 			if i.Wrong != "" {
-				all = append(all, i)
+				all = append(all, *i)
 			}
 		}
 	}
@@ -83,26 +113,22 @@ func (f faults) put(id, text string) {
 	f[id] = text
 }
 
-// blamed is a word of a refusal, and the field that it is about.
-type blamed struct{ word, field string }
-
-// fieldOf finds the field that a refusal is about; "": none.
-func fieldOf(refusal string, all []blamed) string {
-	for _, b := range all {
-		if strings.Contains(refusal, b.word) {
-			return b.field
-		}
-	}
-	return ""
+// refused notes an error of the API under the field that it names.
+func (f faults) refused(err error) {
+	e := asError(err)
+	f.put(e.Field, strings.ReplaceAll(strings.TrimPrefix(e.Message, "refused: "), "\n", "; "))
 }
 
 // at puts the faults beside their fields. What is left belongs to none.
 func (f faults) at(s *sheet) {
-	for g := range s.Groups {
-		for i := range s.Groups[g].Inputs {
-			in := &s.Groups[g].Inputs[i]
-			in.Wrong = f[in.At()]
-			delete(f, in.At())
+	for _, g := range s.Groups {
+		for _, in := range g.all() {
+			for _, id := range []string{in.At(), in.Field} {
+				if id != "" && f[id] != "" {
+					in.Wrong = f[id]
+					delete(f, id)
+				}
+			}
 		}
 	}
 	for _, text := range f {

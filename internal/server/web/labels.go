@@ -39,11 +39,8 @@ func takeLabels(v *visit, q url.Values) (string, *view, error) {
 	if err == nil {
 		return at, nil, nil
 	}
-	e, field := asError(err), ""
-	if e.Code == console.CodeInvalid {
-		field = fieldOf(e.Message, []blamed{{"the note", "note"}, {"tag", "tags"}})
-	}
-	again := labelsForm(name, q.Get("tags"), note, faults{field: e.Message})
+	e := asError(err)
+	again := labelsForm(name, q.Get("tags"), note, faults{e.Field: e.Message})
 	again.status = e.Code.HTTPStatus()
 	return "", again, nil
 }

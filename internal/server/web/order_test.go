@@ -118,7 +118,7 @@ func TestRefusedOrder(t *testing.T) {
 
 // asleep is a guest that is suspended, and for which other hardware waits.
 var asleep = invented.M{"name": "asleep", "state": "suspended", "spec": invented.M{"memory_bytes": 1 << 30, "cpus": 1}, "assignment": invented.M{
-	"suspended": invented.M{"term": 3, "hosts": []string{"a", "b"}}, "spec": invented.M{"cpus": 1}, "waiting": invented.M{"cpus": 4},
+	"suspended": invented.M{"term": 3, "hosts": []string{"a", "b"}}, "spec": invented.M{"cpus": 1, "hosts": []string{"a"}}, "waiting": invented.M{"cpus": 4},
 }}
 
 func TestWhatWaitsIsShownAndStays(t *testing.T) {

@@ -29,7 +29,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 		if name != "" {
 			help = "Leave empty to keep the current value"
 		}
-		return input{Name: field, Label: label, Help: help, Kind: "secret"}
+		return input{Name: field, Label: label, Help: help, Kind: "secret", Field: map[string]string{"password": "secret"}[field]}
 	}
 	way := group{}
 	if name == "" {
@@ -76,7 +76,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 			input{Name: "url", Label: "FHIR base URL", Kind: "unseen", Help: address.Help}, header,
 			line("since", "Only events since", "For example 2026-01-31 (UTC) or 2026-01-31T09:00:00Z. Empty: all stored events"))
 	case alert.Heartbeat:
-		way.Inputs = append(way.Inputs, address, input{Name: "every", Label: "Heartbeat interval (minutes)", Kind: "number", Value: q.Get("every"), Help: "Empty: 1"})
+		way.Inputs = append(way.Inputs, address, input{Name: "every", Field: "every_seconds", Label: "Heartbeat interval (minutes)", Kind: "number", Value: q.Get("every"), Help: "Empty: 1"})
 	}
 	if kind == alert.Email || kind == alert.Syslog {
 		way.Inputs = append(way.Inputs, input{Name: "heads", Label: "Also send the heads of the sealed logs daily", Kind: "check", Value: q.Get("heads")})
@@ -91,8 +91,8 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 			line("guests", "Limit guest alarms to these guests", "Comma-separated names. Empty: all"),
 			{Name: "hours", Label: "Only at these times", Kind: "area", Value: q.Get("hours"), Help: "One range per line, such as mon-fri 08:00-18:00 or daily 22:00-06:00. Empty: always"},
 			line("zone", "Time zone", "For example Europe/Berlin. Empty: UTC"),
-			{Name: "after", Label: "Escalation delay (minutes)", Kind: "number", Value: q.Get("after"), Help: "Notify only if an alarm is still unacknowledged. Empty: notify immediately"},
-			{Name: "remind", Label: "Reminder interval (minutes)", Kind: "number", Value: q.Get("remind"), Help: "Empty: hourly. 0: no reminders"},
+			{Name: "after", Field: "after_seconds", Label: "Escalation delay (minutes)", Kind: "number", Value: q.Get("after"), Help: "Notify only if an alarm is still unacknowledged. Empty: notify immediately"},
+			{Name: "remind", Field: "remind_seconds", Label: "Reminder interval (minutes)", Kind: "number", Value: q.Get("remind"), Help: "Empty: hourly. 0: no reminders"},
 		}})
 	}
 	if len(certificates.Inputs) > 0 {
@@ -210,22 +210,4 @@ func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddRece
 		}
 	}
 	return r, wrong
-}
-
-// aboutReceivers are words of refusals, and the fields that they are about. The first one that fits counts.
-var aboutReceivers = []blamed{
-	{"receiver's name", "name"}, {"already exists", "name"}, {"mail address", "to"}, {"a mail goes to", "to"}, {"certificates has changed", "url"}, {"token's URL", "token_url"}, {"client's secret", "client_secret"}, {"client's ID", "client_id"}, {"the scope", "scope"}, {"a token needs", "token_url"},
-	{"its key", "key"}, {"client certificate", "certificate"}, {"certificate file", "ca"}, {"certificates", "ca"}, {"is not a server", "server"}, {"URL", "url"},
-	{"SNMPv3 user", "user"}, {"password", "password"}, {"passphrase", "password"}, {"template", "template"}, {"time zone", "zone"}, {"the hours", "hours"}, {"time ranges", "hours"},
-	{"events are sent to", "server"}, {"events are sent over", "security"},
-	{"heartbeat interval", "every"}, {"escalation delay", "after"}, {"reminder interval", "remind"}, {"guest's name", "guests"},
-}
-
-func blameReceiver(e *console.Error) faults {
-	wrong := faults{}
-	for line := range strings.Lines(e.Message) {
-		line = strings.TrimSpace(line)
-		wrong.put(fieldOf(line, aboutReceivers), line)
-	}
-	return wrong
 }

@@ -163,7 +163,7 @@ func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string,
 		if err == nil {
 			return "/receivers", nil, nil
 		}
-		wrong = blameReceiver(asError(err))
+		wrong.refused(err)
 	}
 	shown, err := receiverForm(kind, name, q, wrong)
 	return "", shown, err

@@ -104,7 +104,7 @@ func TestAReceiverIsRefused(t *testing.T) {
 		"the mail server's user and password must be set together": "password", "no quorum": "",
 	} {
 		site := invented.Night().WithPast(time.Now())
-		site.Refuse = console.Errorf(console.CodeInvalid, "%s", says)
+		site.Refuse = refusedAt(strings.Replace(id, "password", "secret", 1), says)
 		a := post(New(site, nil), "/new-receiver/email", url.Values{"name": {"day"}, "to": {"x"}, "password": {"hunter2"}, "zone": {"x"}})
 		page := a.Body.String()
 		if a.Code != http.StatusBadRequest || strings.Contains(page, "hunter2") || !strings.Contains(page, `value="day"`) || id != "" && !strings.Contains(page, `id="`+id+`-wrong"`) || id == "" && !strings.Contains(page, says) {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -17,8 +18,10 @@ import (
 
 // site is what the hosts have for a new guest.
 type site struct {
-	Hosts []hostRoom
-	ISOs  []option // of the library
+	Self    string // the member that serves the page
+	Storage []option
+	Hosts   []hostRoom
+	ISOs    []option // of the library
 }
 
 // hostRoom is a host, and what it has left. What is 0 is not known.
@@ -30,7 +33,6 @@ type hostRoom struct {
 	Full     bool // placement has no memory left there
 	Disk     uint64
 	CPUs     int
-	StateDir string
 	Networks []string
 	Refuses  string // why no guest can run there
 }
@@ -51,15 +53,15 @@ func (h hostRoom) told() string {
 	return "has " + size(h.Memory) + " of memory and " + size(h.Disk) + " of disk space free"
 }
 
-// site asks all hosts what they have. Those come first that have the fewest guests.
-func (v *visit) site() (*site, error) {
+// site asks some hosts, by default all, what they have. Those come first that have the fewest guests.
+func (v *visit) site(only ...string) (*site, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
 	}
-	s := &site{ISOs: v.isoOptions()}
+	s := &site{Self: st.Host, ISOs: v.isoOptions()}
 	for _, m := range st.Members {
-		if m.Role != "host" {
+		if m.Role != "host" || len(only) > 0 && !slices.Contains(only, m.Name) {
 			continue
 		}
 		h := hostRoom{Name: m.Name, Answers: m.State == "alive"}
@@ -68,7 +70,7 @@ func (v *visit) site() (*site, error) {
 		}
 		s.Hosts = append(s.Hosts, h)
 	}
-	if len(s.Hosts) == 0 {
+	if len(s.Hosts)+len(only) == 0 {
 		return nil, console.Errorf(console.CodeUnavailable, "This member has not discovered any hosts yet. Reload the page.")
 	}
 	var under sync.WaitGroup
@@ -79,7 +81,7 @@ func (v *visit) site() (*site, error) {
 				if v.run(api.SurveyHost.Request(h.Name, console.SurveyRequest{Brief: true}), &there) != nil {
 					return // the form does without
 				}
-				h.Memory, h.Disk, h.CPUs, h.StateDir, h.Refuses = there.MemoryAvailableBytes, there.StateFreeBytes, there.Machine.Processors, there.StateDir, there.NoGuests
+				h.Memory, h.Disk, h.CPUs, h.Refuses = there.MemoryAvailableBytes, there.StateFreeBytes, there.Machine.Processors, there.NoGuests
 				for _, n := range there.Networks {
 					if !n.Missing {
 						h.Networks = append(h.Networks, n.Name)
@@ -88,6 +90,7 @@ func (v *visit) site() (*site, error) {
 			})
 		}
 	}
+	s.Storage = v.storageOptions(only)
 	under.Wait()
 	var pool console.Placement
 	if st.Forecast != nil && v.web.api.Ask(v.Request, http.MethodGet, "/api/v1/placement", nil, &pool) == nil {
@@ -144,22 +147,56 @@ func (s *site) networks() (all []string, lacking map[string][]string) {
 }
 
 // networkOptions are the networks as a choice; none, where no host has told any: then the name is typed.
-func (s *site) networkOptions(now string) (options []option) {
+func (s *site) networkOptions() (options []option) {
 	all, lacking := s.networks()
 	if len(all) == 0 {
 		return nil
 	}
 	for _, n := range all {
-		o := option{n, n}
-		if on := lacking[n]; len(on) > 0 {
-			o.Label += ", which " + listed(on, "and") + " " + map[bool]string{true: "lacks", false: "lack"}[len(on) == 1]
+		options = append(options, option{n, n + whichLack(lacking[n])})
+	}
+	return append([]option{{"", "select…"}}, options...)
+}
+
+func whichLack(hosts []string) string {
+	if len(hosts) == 0 {
+		return ""
+	}
+	return ", which " + listed(hosts, "and") + " " + map[bool]string{true: "lacks", false: "lack"}[len(hosts) == 1]
+}
+
+// storageOptions are the storage of some hosts, by default all, each with the least free space among them.
+func (v *visit) storageOptions(only []string) (options []option) {
+	all, _ := shared[console.StorageList](v, "/storage") // the default is always there
+	names, free := []string{pact.DefaultStorage}, map[string]map[string]uint64{}
+	for _, s := range all {
+		if s.Problem != "" || len(only) > 0 && !slices.Contains(only, s.Host) {
+			continue
 		}
-		options = append(options, o)
+		if free[s.Host] == nil {
+			free[s.Host] = map[string]uint64{}
+		}
+		if free[s.Host][s.Name] = s.FreeBytes; !slices.Contains(names, s.Name) {
+			names = append(names, s.Name)
+		}
 	}
-	if now != "" && !slices.Contains(all, now) {
-		options = append(options, option{now, now + ", which no host has"})
+	for _, name := range names {
+		var sizes []uint64
+		var lacking []string
+		for _, host := range slices.Sorted(maps.Keys(free)) {
+			if bytes, has := free[host][name]; has {
+				sizes = append(sizes, bytes)
+			} else {
+				lacking = append(lacking, host)
+			}
+		}
+		label := name
+		if len(sizes) > 0 {
+			label += " (" + size(slices.Min(sizes)) + " free)"
+		}
+		options = append(options, option{name, label + whichLack(lacking)})
 	}
-	return orNone(options, "no network")
+	return options
 }
 
 // proposal is a guest that fits into what the first two hosts have left.
@@ -177,7 +214,7 @@ func (s *site) proposal() url.Values {
 			cpus = min(cpus, h.CPUs)
 		}
 	}
-	q := url.Values{"memory": {fmt.Sprint(memory)}, "cpus": {fmt.Sprint(cpus)}, "disk": {fmt.Sprint(disk)}, "host": {pair[0].Name}, "boot": {bootDisk}, "start": {startNow}, "cpu": {"pair"}}
+	q := url.Values{"memory": {exactSize(memory << 30)}, "cpus": {fmt.Sprint(cpus)}, "disk": {exactSize(disk << 30)}, "host": {pair[0].Name}, "boot": {bootDisk}, "start": {ticked}, "cpu": {"pair"}}
 	if len(pair) == 2 {
 		q.Set("copy", pair[1].Name)
 	}

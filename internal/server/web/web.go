@@ -60,6 +60,7 @@ func New(api API, members func() []Member) *Web {
 		w.mux.HandleFunc("POST "+f.path, func(rw http.ResponseWriter, r *http.Request) { w.take(rw, r, f) })
 	}
 	w.mux.HandleFunc("GET /manual/{folder}/{picture}", manualPicture)
+	w.mux.HandleFunc("POST /images/keep-alive", keepAlive)
 	w.mux.HandleFunc("GET /live", w.live)
 	w.mux.HandleFunc("GET /live/console/{name}", w.screen)
 	w.mux.HandleFunc("POST /guests/{name}/console/keys", w.keys)

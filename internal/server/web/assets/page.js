@@ -100,12 +100,15 @@
 		if (r && r.ok) pass = (await r.json()).token;
 	};
 	const elsewhere = (m) => m.url + '/assets/enter.html#' + new URLSearchParams({page: body.dataset.page, 'instead-of': body.dataset.host, pass});
+	// Leaving the page would abort an upload, which needs neither the session nor the live connection.
+	const uploaded = async () => { while ('uploading' in body.dataset) await new Promise((done) => setTimeout(done, 1000)); };
 	const gone = async () => {
 		if (lost) return;
 		lost = true;
 		say('not live');
 		const here = body.dataset.host || 'This member';
 		while (lost) {
+			await uploaded();
 			if (await answers('')) {
 				const r = await fetch(address({once: 1, have: body.dataset.digest})).catch(() => null);
 				if (r && (r.redirected || r.status === 401)) { location.reload(); return; } // which leads to the login
@@ -170,8 +173,7 @@
 	const ask = async () => {
 		try {
 			const r = await fetch(address({once: 1, have: body.dataset.digest}), {signal: AbortSignal.timeout(15000)}); // a dead member says nothing
-			if (r.redirected || r.status === 401) location.reload();
-			else if (!r.ok) gone();
+			if (r.redirected || !r.ok) gone();
 			else { lost = false; lines = null; notice.hidden = !notice.dataset.stays; say('live'); hear({data: await r.text()}); }
 		} catch { gone(); }
 	};

@@ -17,6 +17,9 @@ func (s *Site) WithPast(now time.Time) *Site {
 	for _, g := range st["guests"].([]any) {
 		g := g.(M)
 		name := fmt.Sprint(g["name"])
+		if g["assignment"] == nil {
+			g["assignment"] = M{"spec": g["spec"]}
+		}
 		s.Set("/guests/"+name, g).Set("/guests/"+name+"/timeline", day(now, fmt.Sprint(g["primary"])))
 		s.Set("/guests/"+name+"/story", M{"at": now.Add(-11 * time.Hour), "sentences": []string{"The other host stopped answering at 15:33.", "The guest resumed 0.14 s later, and no connection was lost.", "It was protected again after 34 minutes."}})
 		s.Set("/guests/"+name+"/console", M{"host": g["primary"], "text": "[    1.204211] EXT4-fs (vda1): mounted filesystem\r\n[    2.870031] systemd[1]: Reached target multi-user.target\r\n\r\nDebian GNU/Linux 12 " + name + " ttyS0\r\n\r\n" + name + " login: "})
@@ -40,6 +43,13 @@ func (s *Site) WithPast(now time.Time) *Site {
 		{"name": "pacs.ova", "kind": "ova", "size_bytes": 9 << 30, "sha256": strings.Repeat("0a7be3f2", 8), "uploaded": now.Add(-time.Hour), "uploaded_by": "user:ben", "hosts": []string{"a"}},
 		{"name": "virtio-win.iso", "kind": "iso", "size_bytes": 700 << 20, "sha256": strings.Repeat("e3f24986", 8), "uploaded": now.Add(-time.Minute), "uploaded_by": "user:anna", "hosts": []string{"a"},
 			"guests": []string{"ris"}, "pending": []M{{"host": "b", "done_bytes": 280 << 20}}},
+	})
+	s.Set("/images/pacs.ova/import", M{
+		"source_networks": []string{"VM Network", "imaging"}, "changes": []string{"CD drive: use --cdrom to add a drive", "boot order: --boot-disk overrides this"},
+		"spec": M{
+			"firmware": "uefi", "memory_bytes": 8 << 30, "cpus": 4, "disks": []M{{"size_bytes": 80 << 30, "bus": "sata", "physical_block": 512}},
+			"nets": []M{{"mac": "00:50:56:00:00:01", "model": "e1000", "slot_number": 192}, {"mac": "00:50:56:00:00:02", "model": "e1000", "vlan": 30}},
+		},
 	})
 	s.Set("/sites", []M{
 		{"name": "north", "from": M{"host": "b", "directory": "/srv/sites"}, "copies": []M{{"guest": "lab", "time": now.Add(-40 * time.Hour), "overdue": true}}},

@@ -1,0 +1,133 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// editorPage is what the template "editor" shows.
+type editorPage struct {
+	Sheet  sheet
+	Hidden map[string]string
+	// Meanwhile is what others have changed since the form was opened.
+	Meanwhile []difference
+	// A review has Changes or an Import, with Warnings. Confirm asks for the guest's name.
+	Changes  []difference
+	Import   *importReview
+	Warnings []string
+	Confirm  *input
+	// Unchanged says that there was nothing to review.
+	Unchanged bool
+}
+
+var (
+	busOptions   = []option{{string(pact.BusVirtio), "virtio"}, {string(pact.BusSATA), "SATA"}, {string(pact.BusNVMe), "NVMe"}}
+	modelOptions = []option{{string(pact.NICVirtio), "virtio"}, {string(pact.NICE1000), "Intel e1000"}}
+	bootOptions  = []option{{bootDisk, "UEFI"}, {bootBIOS, "legacy BIOS"}, {bootKernel, "none (direct kernel boot)"}}
+	clockOptions = []option{{"", "default for the operating system"}, {pact.ClockUTC, "UTC"}, {pact.ClockLocal, "local time"}}
+)
+
+// fill gives inputs their values, and the editor's own fields their labels.
+func (e *editor) fill(inputs ...input) []input {
+	for i, in := range inputs {
+		in.Label = cmp.Or(in.Label, fieldLabels[in.Name])
+		inputs[i] = in.with(e.q.Get(in.Name))
+	}
+	return inputs
+}
+
+func (e *editor) sizeInputs() []input {
+	return e.fill(input{Name: "memory", Field: "memory_bytes", Must: true, Help: "In MiB or GiB"}, input{Name: "cpus", Must: true, Kind: "number"})
+}
+
+func (e *editor) firmwareInputs() []input {
+	return e.fill(
+		input{Name: "screen", Kind: "check", Help: "With keyboard and mouse. Windows and BIOS need it"},
+		input{Name: "secure_boot", Field: "trust", Kind: "check", Help: "Requires UEFI"},
+		input{Name: "tpm", Kind: "check", Help: "For BitLocker and Windows 11. Needs swtpm on each host, and cannot be removed"})
+}
+
+func (e *editor) identityInputs(clocks []option) []input {
+	return e.fill(input{Name: "clock", Options: clocks}, input{Name: "uuid", Help: "Empty: derived from the guest's name"}, input{Name: "serial", Help: "Empty: the UUID"})
+}
+
+func (e *editor) bootDiskInput() input {
+	in := input{Name: "boot_disk"}
+	if e.base.BootDisk == nil {
+		in.Options = []option{{"", "the firmware's choice"}}
+	}
+	for i := range diskRows.rows(e.q) {
+		in.Options = append(in.Options, option{strconv.Itoa(i), diskRows.label(i)})
+	}
+	return in
+}
+
+func (e *editor) diskGroup(s *site) group {
+	g := e.deviceGroup(diskRows, func(i int) []input {
+		return []input{
+			{Name: "disk", Field: pact.DiskField(i, "size_bytes"), Must: true, Hint: "such as 40 GiB"},
+			{Name: "storage", Field: pact.DiskField(i, "storage"), Options: s.Storage},
+			{Name: "bus", Field: pact.DiskField(i, "bus"), Options: busOptions},
+		}
+	})
+	g.Told = "Disks use space only as the guest writes. Windows has no built-in drivers for virtio."
+	return g
+}
+
+func (e *editor) nicGroup(s *site) group {
+	return e.deviceGroup(nicRows, func(i int) []input {
+		return []input{
+			{Name: "net", Field: pact.NetField(i, "bridge"), Options: s.networkOptions()},
+			{Name: "vlan", Field: pact.NetField(i, "vlan"), Kind: "number", Hint: "untagged"},
+			{Name: "mac", Field: pact.NetField(i, "mac"), Hint: "generated"},
+			{Name: "model", Field: pact.NetField(i, "model"), Options: modelOptions},
+			{Name: "cable", Options: []option{{linkUp, linkUp}, {linkDown, linkDown}}},
+		}
+	})
+}
+
+func (e *editor) deviceGroup(k *deviceKind, inputs func(row int) []input) group {
+	g, rows := group{Title: k.title + "s"}, k.rows(e.q)
+	if len(rows) < k.limit {
+		g.More = k.name
+	}
+	for i, r := range rows {
+		limits := e.restriction(k, r)
+		row := inputRow{Title: k.label(i), Key: rowKey(k, i, r), Note: limits.note, Stays: limits.stays, Inputs: []input{{Name: k.id, Kind: "hidden", Value: r[k.id]}}}
+		if n := e.number(k, r); e.existing && n >= 0 {
+			row.Title = k.label(n)
+		} else if e.existing {
+			row.Title = "New " + choiceLabel(k.name)
+		}
+		for _, in := range inputs(i) {
+			in.ID, in.Label, in.Row, in.Locked = numbered(in.Name, i), fieldLabels[in.Name], row.Title, slices.Contains(limits.locked, in.Name)
+			row.Inputs = append(row.Inputs, in.with(r[in.Name]))
+		}
+		g.Rows = append(g.Rows, row)
+	}
+	return g
+}
+
+// show completes a view with the page. failed is the heading if something is wrong.
+func (e *editor) show(o *view, p editorPage, failed string) *view {
+	if len(e.wrong) > 0 {
+		o.Heading, o.Tone, o.status = failed, careful, http.StatusBadRequest
+		if e.undecided {
+			o.Heading = "The request failed"
+		}
+	}
+	e.wrong.at(&p.Sheet)
+	o.Body = p
+	return o
+}
+
+// refused notes the API's error.
+func (e *editor) refused(err error) {
+	e.wrong.refused(err)
+	e.undecided = !slices.Contains([]console.Code{console.CodeInvalid, console.CodeRefused, console.CodeExists}, asError(err).Code)
+}
