@@ -74,7 +74,7 @@ func TestFormsOfPages(t *testing.T) {
 		t.Errorf("%+v, %v", g, err)
 	}
 	for field, change := range map[string]url.Values{
-		"name": {}, "mac-0": {"name": {"two"}, "mac": {"01:00:00:00:00:01"}}, "net-0": {"name": {"two"}}, "medium": {"name": {"two"}, "mac": {""}, "medium": {"/nowhere/x.iso"}}, "start_after": {"name": {"two"}, "mac": {""}, "start_after": {"nobody"}},
+		"name": {}, "mac-0": {"name": {"two"}}, "mac-1": {"name": {"two"}, "net": {"lan", "lan"}, "mac": {"", "01:00:00:00:00:01"}}, "net-0": {"name": {"two"}, "net": {"absent"}}, "medium": {"name": {"two"}, "mac": {""}, "medium": {"/nowhere/x.iso"}}, "start_after": {"name": {"two"}, "mac": {""}, "start_after": {"nobody"}},
 	} {
 		q := url.Values{}
 		for _, from := range []url.Values{guest, change} {
