@@ -56,6 +56,7 @@ var UploadImage = declare(Declaration{
 		ctx, cancel := context.WithCancelCause(c.ctx)
 		defer cancel(nil)
 		task := c.d.Operators().Start(c.ctx, activity.Upload.Task(c.what, "", image.Name))
+		attemptOf(c.r).hasTask = true
 		task.Cancellable(cancel, c.op.Roles...)
 		defer func() { task.End(err) }()
 		detail := fmt.Sprintf("receiving %s from %s", plain.Size(uint64(image.SizeBytes)), strings.TrimPrefix(image.UploadedBy, userPrefix))

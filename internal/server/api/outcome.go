@@ -37,6 +37,8 @@ type attempt struct {
 	// What the request says, once it is read.
 	name           string
 	dryRun, noWait bool
+	// hasTask says that a task with its ID has begun before the order was recorded.
+	hasTask bool
 	// partly is why an order that is answered without an error has failed all the same.
 	partly error
 }
@@ -141,7 +143,7 @@ func (a *attempt) end(r *http.Request, failure error, book *logbook) {
 	}
 	tell := func(guest string, detail map[string]any) {
 		o := a.origin
-		if order == nil && err != nil {
+		if order == nil && err != nil && !a.hasTask {
 			o.Order = "" // there are no records to join
 		}
 		o.Tell(detail)

@@ -63,7 +63,7 @@ func TestAnUploadIsATask(t *testing.T) {
 	feed.Write(make([]byte, 4<<20))
 	var uploads []console.Task
 	listed := func(states ...activity.State) bool {
-		all, err := w.client.Tasks(t.Context(), TASKQUERY)
+		all, err := w.client.Tasks(t.Context(), console.TasksQuery{})
 		if err != nil {
 			return false
 		}
