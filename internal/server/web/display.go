@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 	"github.com/pollux-ha/pollux/internal/server/api"
@@ -77,17 +76,4 @@ func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 		err = console.Errorf(console.CodeInvalid, "invalid input: %v", err)
 	}
 	typed(rw, r, err)
-}
-
-// screenOrder gives a guest a screen, or takes it away.
-var screenOrder = order[*console.Guest]{
-	ID: "screen", requires: "BIOS or UEFI firmware", Group: hardwareGroup, Title: "Screen",
-	Notice: "Adds or removes the screen, keyboard and mouse of %[1]s. Takes effect after its next stop.",
-	fits:   func(g *console.Guest) bool { return g.Spec.Firmware != "" },
-	Fields: []guestField{{Name: "screen", Label: "Screen", Choices: []string{"a screen", "none"}, Now: func(g *console.Guest) string {
-		return map[bool]string{true: "a screen", false: "none"}[g.Assignment.Next().Screen]
-	}}},
-	call: bind(api.SetHardware, func(_ *console.Guest, q *formValues) console.SetHardwareRequest {
-		return console.SetHardwareRequest{Hardware: pact.Hardware{Screen: new(q.Get("screen") != "none")}}
-	}),
 }

@@ -50,7 +50,11 @@ func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
 
 // forms are all orders of pages.
 func forms() []form {
-	return []form{
+	var editors []form
+	for _, id := range editorAddresses {
+		editors = append(editors, form{path: "/guests/{name}/do/" + id, page: "editor", order: takeHardware})
+	}
+	return append([]form{
 		{path: "/alarms/{id}/acknowledge", order: takeAlarm},
 		{path: "/alarms/{id}/release", order: releaseAlarm},
 		{path: "/incidents/{id}/acknowledge", order: acknowledgeIncident},
@@ -66,13 +70,13 @@ func forms() []form {
 		{path: "/tasks/{id}/stop", order: stopTask},
 		{path: "/backup-policies/{name}/do/{order}", page: "order", order: ofBackupPolicies.take},
 		{path: "/holds/{name}/do/{order}", page: "order", order: ofHolds.take},
-		{path: "/images/{name}/import", page: "imageimport", order: takeImageImport},
+		{path: "/images/{name}/import", page: "editor", order: takeImageImport},
 		{path: "/images/{name}/do/{order}", page: "order", order: ofImages.take},
 		{path: "/placement", order: takePlacement},
 		{path: "/join", page: "joining", order: takeJoin},
 		{path: "/restore", page: "sheet", order: takeRestore},
 		{path: "/restore/{name}/cancel", order: cancelRestore},
-		{path: "/create", page: "sheet", order: takeCreate},
+		{path: "/create", page: "editor", order: takeCreate},
 		{path: "/hosts/{name}/do/{order}", page: "order", order: ofMachines.take},
 		{path: "/guests/{name}/scan-backups", order: takeScan},
 		{path: "/guests/{name}/labels", page: "sheet", order: takeLabels},
@@ -90,7 +94,7 @@ func forms() []form {
 		{path: "/encryption/keys", page: "order", order: takeKey(api.AddEncryptionKey)},
 		{path: "/sites", page: "order", order: takeSite},
 		{path: "/sites/{name}/do/{order}", page: "order", order: ofSites.take},
-	}
+	}, editors...)
 }
 
 func takeAlarm(v *visit, q url.Values) (string, *view, error) {

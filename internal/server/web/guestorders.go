@@ -139,15 +139,7 @@ var orders = []order[*console.Guest]{
 			return console.FaultRequest{Fault: "process", Process: &link.ProcessFault{Kind: "kill"}, Confirm: g.Name}
 		})},
 
-	{ID: "hardware", Group: hardwareGroup, Title: "Memory, vCPUs, disks and NICs", Notice: "While %[1]s is running you can grow disks, move NICs to other bridges or VLANs, and hot-plug disks and NICs. Other changes take effect after its next stop. Disks cannot shrink.",
-		Fields: []guestField{
-			{Name: "memory", Label: "Memory (MiB)", Must: true, Now: func(g *console.Guest) string {
-				return fmt.Sprint(cmp.Or(g.Assignment.Waiting.MemoryBytes, g.Spec.MemoryBytes) >> 20)
-			}},
-			{Name: "cpus", Label: "vCPUs", Must: true, Now: func(g *console.Guest) string { return fmt.Sprint(cmp.Or(g.Assignment.Waiting.CPUs, g.Spec.CPUs)) }},
-			{Name: "disks", Label: "Disk sizes (MiB)", Help: "Comma-separated. Append a size to add a disk", Now: diskSizes},
-			{Name: "bridges", Label: "NIC bridges", Help: "Comma-separated, such as dmz, lan/20 for VLAN 20. Append one to add a NIC", Now: bridges},
-		}, call: bind(api.SetHardware, hardware)},
+	hardwareOrder, moveDiskOrder,
 	{ID: "cpu", requires: "a stopped guest", Group: hardwareGroup, Title: "CPU model", Notice: "Changes the CPU model of %[1]s at its next start.", fits: stopped,
 		Fields: []guestField{
 			{Name: "policy", Label: "CPU model", Help: "pair (features common to its hosts), host, or a level such as x86-64-v3", Now: func(g *console.Guest) string { return g.Spec.CPU.Policy }},
@@ -158,21 +150,6 @@ var orders = []order[*console.Guest]{
 			r := console.SetCPURequest{Policy: q.text("policy")}
 			if q.Has("os") {
 				r.HyperV = new(q.Get("os") == osWindows)
-			}
-			return r
-		})},
-	{ID: "disk-bus", Group: hardwareGroup, Title: "Disk bus", Notice: "Applies to all disks of %[1]s after its next stop. The guest needs the matching driver to boot. In RHEL 9, first remove /etc/lvm/devices/system.devices.",
-		fits:   func(g *console.Guest) bool { return len(g.Spec.Disks) > 0 },
-		Fields: []guestField{{Name: "bus", Label: "Bus", Choices: []string{string(pact.BusVirtio), string(pact.BusSATA), string(pact.BusNVMe)}, Now: diskBus}},
-		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) console.SetHardwareRequest {
-			return console.SetHardwareRequest{Hardware: pact.Hardware{DiskBuses: slices.Repeat([]pact.Bus{pact.Bus(q.Get("bus"))}, len(g.Spec.Disks))}}
-		})},
-	{ID: "nic-model", Group: hardwareGroup, Title: "NIC model", Notice: "Applies to all NICs of %[1]s after its next stop. Windows treats them as new NICs, without their static addresses.",
-		fits:   func(g *console.Guest) bool { return len(g.Spec.Nets) > 0 },
-		Fields: []guestField{{Name: "model", Label: "Model", Choices: []string{string(pact.NICVirtio), string(pact.NICE1000)}, Now: nicModel}},
-		call: bind(api.SetHardware, func(g *console.Guest, q *formValues) (r console.SetHardwareRequest) {
-			for i := range g.Spec.Nets {
-				r.NICs = append(r.NICs, pact.NICChange{Card: i, Model: pact.NICModel(q.Get("model"))})
 			}
 			return r
 		})},
@@ -206,74 +183,13 @@ var orders = []order[*console.Guest]{
 		})},
 	setPlanOrder,
 	drillPlanOrder,
-	screenOrder,
-	trustOrder,
 	{ID: "take-back", Group: hardwareGroup, Title: "Discard pending changes", Notice: "%[1]s keeps its current hardware after its next stop.",
 		fits: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
 		call: constant(api.SetHardware, console.SetHardwareRequest{Hardware: pact.Hardware{TakeBack: true}})},
-	{ID: "remove-disk", Group: hardwareGroup, Title: "Remove last disk", Typed: true, Notice: "Detaches the last disk of %[1]s. The file is kept on both hosts. Unmount it first: Linux releases a disk even while it is in use.",
-		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Disks) > 1 },
-		call: bind(api.SetHardware, func(g *console.Guest, _ *formValues) console.SetHardwareRequest {
-			return console.SetHardwareRequest{Hardware: pact.Hardware{RemoveDisks: []int{len(g.Assignment.Next().Disks) - 1}}}
-		})},
-	{ID: "remove-card", Group: hardwareGroup, Title: "Remove last NIC", Typed: true, Notice: "Removes the last NIC of %[1]s.",
-		fits: func(g *console.Guest) bool { return len(g.Assignment.Next().Nets) > 1 },
-		call: bind(api.SetHardware, func(g *console.Guest, _ *formValues) console.SetHardwareRequest {
-			return console.SetHardwareRequest{Hardware: pact.Hardware{RemoveCards: []int{len(g.Assignment.Next().Nets) - 1}}}
-		})},
 	{ID: "delete", requires: "a stopped or suspended guest", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
 		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, call: bind(api.DeleteGuest, func(g *console.Guest, _ *formValues) console.DeleteRequest {
 			return console.DeleteRequest{Confirm: g.Name}
 		})},
-}
-
-// diskSizes are those of a guest's disks, in MiB.
-func diskSizes(g *console.Guest) string {
-	var all []string
-	for _, d := range g.Spec.Disks {
-		all = append(all, strconv.FormatFloat(float64(d.SizeBytes)/(1<<20), 'f', -1, 64))
-	}
-	return strings.Join(all, ", ")
-}
-
-// bridges are those of a guest's network cards.
-func bridges(g *console.Guest) string {
-	var all []string
-	for _, n := range g.Spec.Nets {
-		all = append(all, n.Network())
-	}
-	return strings.Join(all, ", ")
-}
-
-// diskBus is that of a guest's first disk.
-func diskBus(g *console.Guest) string {
-	if disks := g.Assignment.Next().Disks; len(disks) > 0 && disks[0].Bus != "" {
-		return string(disks[0].Bus)
-	}
-	return string(pact.BusVirtio)
-}
-
-// nicModel is that of a guest's first NIC.
-func nicModel(g *console.Guest) string {
-	if nets := g.Assignment.Next().Nets; len(nets) > 0 && nets[0].Model != "" {
-		return string(nets[0].Model)
-	}
-	return string(pact.NICVirtio)
-}
-
-// hardware is what a guest is to have.
-func hardware(g *console.Guest, q *formValues) (r console.SetHardwareRequest) {
-	r.MemoryBytes, r.CPUs = uint64(q.number("memory", 1<<20)), int(q.number("cpus", 1))
-	var bus pact.Bus // new disks are of the kind of the last one, for which the guest has a driver
-	for i, size := range q.list("disks") {
-		if n := uint64(q.parse(size, 1<<20)); i < len(g.Spec.Disks) {
-			r.DiskBytes, bus = append(r.DiskBytes, n), g.Spec.Disks[i].Bus
-		} else {
-			r.AddDisks = append(r.AddDisks, pact.DiskSpec{SizeBytes: n, Bus: bus})
-		}
-	}
-	setNetworks(g, q, &r.Hardware)
-	return r
 }
 
 func mediumIn(drive int) func(*console.Guest, *formValues) console.SetCDROMRequest {

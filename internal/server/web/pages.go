@@ -2,7 +2,11 @@ package web
 
 // pages are all that can be looked at.
 func pages() []page {
-	return []page{
+	var editors []page
+	for _, id := range editorAddresses {
+		editors = append(editors, page{path: "/guests/{name}/do/" + id, name: "editor", fixed: true, look: lookHardware})
+	}
+	return append([]page{
 		{path: "/{$}", name: "overview", look: lookOverview},
 		{path: "/wall", name: "wall", look: lookWall},
 		{path: "/search", name: "search", fixed: true, look: lookSearch},
@@ -13,11 +17,11 @@ func pages() []page {
 		{path: "/receivers/{name}", name: "receiver", fixed: true, look: lookReceiver},
 		{path: "/new-receiver/{kind}", name: "receiver", fixed: true, look: lookNewReceiver},
 		{path: "/guests", name: "guests", look: lookGuests},
-		{path: "/create", name: "sheet", fixed: true, look: lookCreate},
+		{path: "/create", name: "editor", fixed: true, look: lookCreate},
 		{path: "/restore", name: "sheet", fixed: true, look: lookRestore},
-		{path: "/import", name: "import", fixed: true, look: lookImport},
+		{path: "/import", name: "images", look: lookImport},
 		{path: "/images", name: "images", look: lookImages},
-		{path: "/images/{name}/import", name: "imageimport", fixed: true, look: lookImageImport},
+		{path: "/images/{name}/import", name: "editor", fixed: true, look: lookImageImport},
 		{path: "/images/{name}/do/{order}", name: "order", fixed: true, look: ofImages.look},
 		{path: "/guests/{name}", name: "guest", look: summaryTab.look((*guestBody).summary)},
 		{path: "/guests/{name}/hardware", name: "guesthardware", look: hardwareTab.look(nil)},
@@ -61,5 +65,5 @@ func pages() []page {
 		{path: "/sites", name: "sites", look: lookSites},
 		{path: "/sites/{name}", name: "sites", look: lookSites},
 		{path: "/sites/{name}/do/{order}", name: "order", fixed: true, look: ofSites.look},
-	}
+	}, editors...)
 }
