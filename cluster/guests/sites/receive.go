@@ -15,13 +15,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
 
@@ -333,7 +333,7 @@ func (s *Sites) takes(t *site.Site, d *depot, bytes int64) error {
 }
 
 func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
-	room := restores.Room{Path: directory(t)}
+	room := space.Budget{Path: directory(t)}
 	dir, err := s.openTarget(room.Path)
 	if err == nil {
 		defer dir.Close()
