@@ -102,7 +102,7 @@ func TestImagesInABrowser(t *testing.T) {
 		t.Fatal(status, err)
 	}
 
-	p.do("open the guests", chromedp.Navigate(at+"/guests"))
+	p.do("open the storage", chromedp.Navigate(at+"/storage"))
 	p.press("Images")
 	p.says("0 images")
 	iso := randomISO(1)

@@ -30,6 +30,7 @@ func TestLabels(t *testing.T) {
 		t.Errorf("empty fields have to remove both: %v", body)
 	}
 	site.Refuse = console.Errorf(console.CodeInvalid, `"DB" can't be a tag`)
+	site.Refuse.Field = "tags"
 	if again := post(w, "/guests/db/labels", url.Values{"tags": {"DB"}, "note": {"typed"}}); again.Code != http.StatusBadRequest ||
 		!strings.Contains(again.Body.String(), `id="tags-wrong"`) || !strings.Contains(again.Body.String(), ">typed</textarea>") {
 		t.Errorf("%d %s", again.Code, again.Body)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -91,7 +90,7 @@ func TestANewReceiver(t *testing.T) {
 			t.Errorf("%s is %v", name, sent[name])
 		}
 	}
-	site.Refuse = console.Errorf(console.CodeInvalid, "the token's URL must begin with https:// and a host")
+	site.Refuse = refusedAt("token_url", "the token's URL must begin with https:// and a host")
 	if page := post(w, "/new-receiver/email", typed).Body.String(); strings.Contains(page, "hunter") || !strings.Contains(page, `id="token_url-wrong"`) || !strings.Contains(page, `value="app"`) {
 		t.Error(page)
 	}

@@ -24,7 +24,7 @@ func TestTheFormShowsTheMemoryThatPlacementHasLeft(t *testing.T) {
 	}}
 	status["forecast"] = forecast
 	_, page := get(t, New(site.Set("/status", status).Set("/placement", console.Placement{Forecast: forecast}), nil), "/create")
-	for _, want := range []string{"a has " + size(2<<30) + " of memory", "b has no free memory", `name="memory" value="1"`} {
+	for _, want := range []string{"a has " + size(2<<30) + " of memory", "b has no free memory", `name="memory" value="1 GiB"`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the form lacks %q", want)
 		}

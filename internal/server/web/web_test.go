@@ -149,6 +149,7 @@ func TestNamesStayText(t *testing.T) {
 		Set("/guests", []invented.M{guest}).
 		Set("/load", invented.M{"hosts": []invented.M{{"name": evil, "values": invented.M{"cpu_ratio": 1}}}, "guests": []invented.M{{"name": evil, "cores": 1, "hosts": []string{evil}}}}).
 		Set("/guests/"+url.PathEscape(evil)+"/series", invented.M{}).Set("/members/"+url.PathEscape(evil)+"/series", invented.M{}).
+		Set("/images", []invented.M{{"name": evil, "kind": "ova"}}).
 		Set("/users", []invented.M{{"name": evil, "role": evil}}).
 		Set("/receivers", []invented.M{{"name": evil, "kind": "email", "to": []string{evil}, "server": evil, "user": evil, "zone": evil, "hours": []string{evil}, "by": evil, "failures": []invented.M{{"member": evil, "error": evil}}}}).
 		Set("/fence", invented.M{"devices": []invented.M{{"host": evil, "agent": evil}}, "kept_out": []invented.M{{"host": evil, "reason": evil}}}).
@@ -160,7 +161,7 @@ func TestNamesStayText(t *testing.T) {
 	for _, path := range []string{"/", "/wall", "/alarms", "/guests", "/guests/" + name, "/guests/" + name + "/do/stop", "/hosts/" + name, "/events?guest=" + name, "/users", "/users/" + name, "/reports",
 		"/guests/" + name + "/hardware", "/guests/" + name + "/backups", "/guests/" + name + "/history",
 		"/load", "/guests/" + name + "/load", "/hosts/" + name + "/load",
-		"/search?q=" + name, "/search?q=script", "/receivers", "/receivers/" + name, "/hosts/" + name + "/do/off", "/create?name=" + name + "&disk=" + name + "&net=" + name, "/import?name=" + name + "&file=" + name + "&from=" + name + "&to=" + name} {
+		"/search?q=" + name, "/search?q=script", "/receivers", "/receivers/" + name, "/hosts/" + name + "/do/off", "/create?name=" + name + "&disk=" + name + "&net=" + name, "/import", "/guests/" + name + "/do/hardware"} {
 		status, page := get(t, w, path)
 		if status != http.StatusOK || strings.Contains(page, "<script>") || strings.Contains(page, `"><`+"script") || !strings.Contains(page, "&lt;script&gt;") {
 			t.Errorf("%s: %d\n%s", path, status, page)
