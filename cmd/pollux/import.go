@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -304,9 +305,13 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		return nil, fmt.Errorf("create the guest's directory: %w", err)
 	}
 	images := make([]diskimage.Several, len(m.images))
-	var some []diskimage.Several
+	byFolder := map[string][]diskimage.Several{}
 	for i, from := range m.images {
-		target := filepath.Join(dir, fmt.Sprintf("disk%d.raw", i))
+		folder := dir
+		if i < len(m.folders) {
+			folder = cmp.Or(m.folders[i], dir)
+		}
+		target := filepath.Join(folder, fmt.Sprintf("disk%d.raw", i))
 		if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s already exists, possibly from an earlier guest of this name: move it away", target)
 		}
@@ -315,11 +320,13 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 			images[i].Options.Progress = func(done, total int64) { m.progress(i, done, total) }
 		}
 		if from.source != "" { // otherwise it begins empty, and is made by the first start
-			some = append(some, images[i])
+			byFolder[folder] = append(byFolder[folder], images[i])
 		}
 	}
-	if err := diskimage.Fits(ctx, dir, some); err != nil {
-		return nil, err
+	for folder, some := range byFolder {
+		if err := cmp.Or(os.MkdirAll(folder, 0o700), diskimage.Fits(ctx, folder, some)); err != nil {
+			return nil, err
+		}
 	}
 	adapter, err := m.newAdaptation(ctx, stderr)
 	if err != nil {

@@ -89,7 +89,7 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 		err = m.refused
 	}
 	if err == nil && job.Target != "" {
-		m.progress = progress
+		m.progress, m.folders = progress, job.Folders
 		_, err = importDisks(ctx, io.Discard, job.Target, m, func() error { return nil })
 	}
 	if err != nil {

@@ -25,6 +25,8 @@ import (
 type move struct {
 	spec   pact.Spec
 	images []image // of the spec's disks
+	// folders has a directory for each disk that is not written to the guest's own.
+	folders []string
 	// manifest may be a file with the digests of the images; empty: there is none beside them.
 	manifest string
 	left     []domain.Left

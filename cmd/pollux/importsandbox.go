@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +24,7 @@ import (
 // sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
 func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
 	const imageDir, driverFile = "/.pollux-image/", "/.pollux-drivers.iso" // unlike any path that an image refers to
-	back := strings.NewReplacer(imageDir, "", driverFile, job.Options.VirtioWin, sandbox.OutputDir, job.Target)
+	back := []string{imageDir, "", driverFile, job.Options.VirtioWin, sandbox.OutputDir, job.Target}
 	job.File = imageDir + filepath.Base(job.File)
 	if job.DriverFile != "" {
 		job.DriverFile = driverFile
@@ -31,8 +32,19 @@ func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
 	if job.Target != "" {
 		job.Target = sandbox.OutputDir
 	}
-	return job, back
+	folders := job.Folders
+	job.Folders = make([]string, len(folders))
+	for i, folder := range folders {
+		if folder != "" {
+			job.Folders[i] = fmt.Sprintf("/.pollux-storage-%02d", slices.Index(folders, folder))
+			back = append(back, job.Folders[i], folder)
+		}
+	}
+	return job, strings.NewReplacer(back...)
 }
+
+// untrusted ends the names of the directories that the sandbox writes to.
+const untrusted = ".untrusted"
 
 // importInSandbox is the privileged part of an import. It reads neither the image nor the reports.
 func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Writer) error {
@@ -51,13 +63,24 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 		run.Inputs[inside.DriverFile], run.Nested = job.DriverFile, true
 	}
 	if job.Target != "" {
-		run.Output, run.Nested = job.Target+".untrusted", run.Nested || !job.NoFUSE
+		run.Output, run.Nested = job.Target+untrusted, run.Nested || !job.NoFUSE
+	}
+	run.MoreOutputs = map[string]string{}
+	for i, folder := range job.Folders {
+		if folder != "" {
+			run.MoreOutputs[inside.Folders[i]] = folder + untrusted
+		}
 	}
 	if err := sandbox.Reexec(ctx, run); err != nil {
 		return cmp.Or(context.Cause(ctx), explainSandbox(err))
 	}
 	if job.Target == "" {
 		return nil
+	}
+	for _, output := range run.MoreOutputs {
+		if err := collectDisks(output, strings.TrimSuffix(output, untrusted)); err != nil {
+			return err
+		}
 	}
 	return collectDisks(run.Output, job.Target)
 }

@@ -47,6 +47,7 @@ type Import struct {
 	guest string
 	job   images.ImportJob
 	disks []pact.DiskSpec // as planned
+	roots []string        // the directory of each one's named storage, if it has one
 }
 
 // NewImport checks that this host can import an image as a guest. It changes nothing. Without a guest, Plan describes the source VM.
@@ -82,7 +83,7 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	if left, _ := os.ReadDir(l.p.Config.GuestDir(guest)); len(left) > 0 { // a missing directory is the normal case
 		return nil, refusal.At("guest", refuse("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest)))
 	}
-	return m, l.store.Fits(0)
+	return m, nil
 }
 
 // staging is where the disks are written: beside the guest's directory, which may be on another file system than the library.
@@ -94,7 +95,7 @@ func (m *Import) staging() string {
 func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
 	plan, err := m.run(ctx, "", planTime, func(images.ImportReport) {})
 	if err == nil {
-		m.disks = plan.Spec.Disks
+		m.disks, m.roots = plan.Spec.Disks, make([]string, len(plan.Spec.Disks))
 	}
 	return plan, err
 }
@@ -117,11 +118,14 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 		return err
 	}
 	defer m.l.remove(m.staging())
+	if err := m.makeWorkDirs(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		for more := true; more; more = throttle.Sleep(ctx, reserveEvery) {
-			if err := m.l.store.Fits(0); err != nil {
+			if err := m.checkSpace(); err != nil {
 				cancel(err)
 			}
 		}
@@ -133,6 +137,9 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 	}
 	if _, exists := m.l.p.Node.Guest(m.guest); exists {
 		return refuse("a guest %s was created meanwhile", m.guest)
+	}
+	if err := m.adoptVolumes(disks); err != nil {
+		return err
 	}
 	_ = syscall.Rmdir(dir) // only if it is empty; otherwise the rename fails
 	if err := durable.Rename(disks, dir); err != nil {
@@ -214,7 +221,7 @@ func namesHostFiles(s pact.Spec) bool {
 }
 
 func (l *Library) remove(dir string) {
-	if err := os.RemoveAll(dir); err != nil {
+	if err := removeWithStorage(dir); err != nil {
 		l.p.Log.Warn("remove the files of an import", zap.Error(err))
 	}
 }

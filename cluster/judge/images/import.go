@@ -36,6 +36,8 @@ type ImportJob struct {
 	Bridges    map[string]string `json:"bridges,omitempty"`     // of the host's configuration
 	// Target is the directory for the disks. Empty: only plan.
 	Target string `json:"target,omitempty"`
+	// Folders has another directory for each disk that does not go to Target.
+	Folders []string `json:"folders,omitempty"`
 	// Describe plans the source VM as it is, with all its NICs and without bridges.
 	Describe bool `json:"describe,omitempty"`
 	// OldCluster says that some member lacks SATA disks and e1000 NICs.

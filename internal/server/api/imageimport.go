@@ -41,6 +41,9 @@ var ImportImage = declare(Declaration{
 			return nil, err
 		}
 	}
+	if err := job.UseStorage(plan.Spec.Disks); err != nil {
+		return nil, err
+	}
 	create := console.CreateRequest{Name: q.Guest, Spec: plan.Spec, Start: q.Start}
 	var guest console.Guest
 	if err := c.delegate(c.r, CreateGuest.Request("", create), envelope{operator: c.operator, dryRun: true}, &guest); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 
@@ -32,6 +33,8 @@ type Job struct {
 	Inputs map[string]string
 	// Output, if set, is a directory that Reexec creates for the job to write to. Take files from it only with Reclaim.
 	Output string
+	// MoreOutputs maps paths in the sandbox to further such directories.
+	MoreOutputs map[string]string
 	// Nested lets the job call Open once. It needs /dev/fuse.
 	Nested bool
 }
@@ -112,7 +115,7 @@ func (j Job) mountSources() error {
 	}
 	for path, f := range sources {
 		flags := uintptr(unix.MS_NODEV | unix.MS_NOEXEC)
-		if path != OutputDir {
+		if _, input := j.Inputs[path]; input {
 			flags |= unix.MS_RDONLY
 		}
 		if err := bind(fmt.Sprint("/proc/self/fd/", f.Fd()), path, flags); err != nil {
@@ -140,10 +143,17 @@ func (j Job) openSources(sources map[string]*os.File) error {
 	if j.Output == "" {
 		return nil
 	}
-	if err := os.Mkdir(j.Output, 0o700); err != nil {
-		return err
+	outputs := map[string]string{OutputDir: j.Output}
+	maps.Copy(outputs, j.MoreOutputs)
+	for path, dir := range outputs {
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
+		if err := grant(path, dir, user, 0o700); err != nil {
+			return err
+		}
 	}
-	return grant(OutputDir, j.Output, user, 0o700)
+	return nil
 }
 
 func mountTmpfs(path string, flags uintptr, options string) error {
