@@ -35,7 +35,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	}
 	with, refused := a.With(h)
 	if refused != "" {
-		return with, nil, refusal.At(refusedSize(a, h), fmt.Errorf("%w: %s", refusal.ErrRefused, refused))
+		return with, nil, refusal.At(refusedField(a, h), fmt.Errorf("%w: %s", refusal.ErrRefused, refused))
 	}
 	next := with.Numbered()
 	if err = errors.Join(with.Spec.Validate(), r.checkBridges(with.Spec)); err == nil {
@@ -86,14 +86,27 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	return with, warnings, err
 }
 
-// refusedSize is the field of the first disk that cannot have its new size, if there is one.
-func refusedSize(a pact.Assignment, h pact.Hardware) string {
-	for i := range min(len(h.DiskBytes), len(a.Spec.Disks)) {
-		if _, refused := a.With(pact.Hardware{DiskBytes: h.DiskBytes[:i+1]}); refused != "" {
-			return pact.DiskField(i, "size_bytes")
+// refusedField finds the part of a change that the state machine refuses by itself; "": there is none.
+func refusedField(a pact.Assignment, h pact.Hardware) (field string) {
+	try := func(name string, part pact.Hardware) {
+		part.TakeBack = h.TakeBack
+		if _, refused := a.With(part); refused != "" && field == "" {
+			field = name
 		}
 	}
-	return ""
+	for i := range min(len(h.DiskBytes), pact.MaxDisks) {
+		try(pact.DiskField(i, "size_bytes"), pact.Hardware{DiskBytes: h.DiskBytes[:i+1]})
+	}
+	for _, c := range h.Cards {
+		try("cards", pact.Hardware{Cards: []pact.CardChange{{Card: c.Card, Cable: c.Cable}}})
+		try(pact.NetField(c.Card, "vlan"), pact.Hardware{Cards: []pact.CardChange{{Card: c.Card, VLAN: c.VLAN}}})
+	}
+	try("trust", pact.Hardware{Trust: h.Trust})
+	try("firmware", pact.Hardware{Firmware: h.Firmware})
+	try("boot_disk", pact.Hardware{BootDisk: h.BootDisk})
+	try("remove_disks", pact.Hardware{RemoveDisks: h.RemoveDisks})
+	try("remove_cards", pact.Hardware{RemoveCards: h.RemoveCards, DropCards: h.DropCards})
+	return field
 }
 
 // more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that

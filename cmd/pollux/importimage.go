@@ -101,6 +101,9 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 		plan.Actions = append(plan.Actions, l.What+": "+l.Why)
 	}
 	for _, l := range changes {
+		if job.Options.Spec != nil && (l.What == "disk bus" || l.What == "NIC model") {
+			continue // the user has chosen them
+		}
 		plan.Changes = append(plan.Changes, l.What+": "+l.Why)
 	}
 	return plan, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
 )
 
 // move is what becomes of a machine that moves in.
@@ -253,7 +254,7 @@ func (o *importer) bridgeHere(network string) error {
 	if o.host != nil {
 		network = o.host.Bridge(network)
 	}
-	if err := names.Interface(network); err != nil || o.host == nil {
+	if err := names.Interface(network); err != nil || o.host == nil || sandbox.Inside() { // which has no network
 		return err
 	}
 	l, err := netlink.LinkByName(network)

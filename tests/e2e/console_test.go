@@ -215,6 +215,9 @@ func TestImportingAnOVFByClicking(t *testing.T) {
 	ada.Follow("Review")
 	s.inspect(ada, "import")
 	review := browser.Text(ada.Tab)
+	if strings.Contains(review, "not found on this host") {
+		t.Errorf("the review misses a bridge that exists:\n%s", review)
+	}
 	ada.Follow("Import")
 	spec := s.guestWhen("ris", "the import", func(*console.Guest) bool { return true }).Spec
 	if len(spec.Nets) != 2 || !strings.Contains(review, "lan, VLAN 30, "+spec.Nets[1].MAC) || spec.Nets[1].VLAN != 30 || len(spec.Disks) != 3 || spec.Disks[1].Bus != pact.BusNVMe {
@@ -248,7 +251,7 @@ func (s *webSite) expireAt(u browser.User, end time.Time) {
 		Own: func(g sessions.Grant, _ string, _ access.Signed) (access.User, error) {
 			return access.User{Name: g.User}, nil
 		}}
-	login, _, err := judge.Parse(jar.Cookies[0].Value, time.Now())
+	login, _, err := judge.Parse(jar.Cookies[slices.IndexFunc(jar.Cookies, func(c *network.Cookie) bool { return c.Name == sessions.CookieName })].Value, time.Now())
 	s.must(err)
 	s.must(login.Renew(member.Sign, end.Add(-sessions.Idle)))
 	_, err = chromedp.Call(u.Tab, network.SetCookie, network.SetCookieParams{Name: sessions.CookieName, Value: login.String(), URL: s.url, Path: "/", Secure: new(true), HTTPOnly: new(true)})

@@ -175,10 +175,14 @@ func (e *importEditor) chooseDevices(v *visit, drivers string) error {
 
 func reviewImport(guest console.CreateRequest, plan images.ImportPlan) *importReview {
 	s := guest.Spec
+	firmware := strings.ToUpper(s.Firmware)
+	if s.Trust != (pact.Trust{}) {
+		firmware += " with " + s.Trust.Words()
+	}
 	r := &importReview{Verdict: plan.Verdict, Hardware: []option{
 		{guest.Name + map[bool]string{true: ", started after the import", false: ", not started"}[guest.Start], "Guest"},
 		{strings.Join(s.Hosts, ", ") + " (" + string(cmp.Or(s.Mode, pact.Checkpoints)) + ")", "Hosts"},
-		{exactSize(s.MemoryBytes) + ", " + count(s.CPUs, "vCPU", "vCPUs") + ", " + strings.ToUpper(s.Firmware) + " with " + s.Trust.Words(), "System"},
+		{exactSize(s.MemoryBytes) + ", " + count(s.CPUs, "vCPU", "vCPUs") + ", " + firmware, "System"},
 	}}
 	for _, k := range deviceKinds {
 		for i, row := range k.rows(specValues(s)) {
