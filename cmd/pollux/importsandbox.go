@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,6 +70,13 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 	for i, folder := range job.Folders {
 		if folder != "" {
 			run.MoreOutputs[inside.Folders[i]] = folder + untrusted
+		}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	for _, output := range append(slices.Collect(maps.Values(run.MoreOutputs)), run.Output) {
+		if output != "" {
+			go func() { cancel(relayClaim(ctx, output)) }()
 		}
 	}
 	if err := sandbox.Reexec(ctx, run); err != nil {
