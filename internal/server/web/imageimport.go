@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
@@ -220,7 +221,7 @@ func flagsAsFields(text string) string {
 		case importFields[flag] != "":
 			return "the " + importFields[flag] + " field"
 		}
-		return "`pollux guest import " + strings.Trim(found, "`") + "`"
+		return "`pollux guest import " + plain.Shell(strings.Fields(strings.Trim(found, "`"))...) + "`"
 	})
 }
 
