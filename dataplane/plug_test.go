@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -21,7 +22,7 @@ func (r *raft) supply(a pact.Assignment, sent map[string]bool) {
 			if m.status.Plugging == nil || !slices.Contains(m.status.Plugging.Wants, s.Place().Plug) || sent[id] {
 				continue
 			}
-			f, err := disks.OpenNew(m.dir, s.Number, *s.Disk)
+			f, err := disks.OpenNew(&config.Config{}, m.dir, s.Number, *s.Disk)
 			if err != nil {
 				r.t.Fatal(err)
 			}

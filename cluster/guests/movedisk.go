@@ -3,7 +3,6 @@ package guests
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
@@ -40,7 +39,7 @@ func (r *Restores) planMove(ctx context.Context, o restores.Order) (p Plan, err 
 	case p.Host == "":
 		return p, refuse(errors.New("none of the guest's hosts is responding"))
 	case p.Needs == nil && a.Spec.Disks[o.Disk].StorageName() == o.Storage:
-		p.Notes = []string{fmt.Sprintf("disk %d is already on storage %s", o.Disk, o.Storage)}
+		p.Notes = []string{"nothing has to be copied"}
 	case p.Needs != nil:
 		p.Notes = []string{"existing snapshots stay on the old storage"}
 	}

@@ -1,5 +1,11 @@
 package hostinfo
 
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/internal/base/plain"
+)
+
 // Storage is a directory for guests' disks on one host. Capacity, free space and reserve are those of its file system.
 type Storage struct {
 	Host string `json:"host"`
@@ -36,3 +42,15 @@ type GuestStorage struct {
 
 // Overcommitted reports whether thin disks can grow by more than is free.
 func (s Storage) Overcommitted() bool { return s.ProvisionedBytes > s.DiskBytes+s.FreeBytes }
+
+// Warnings reports the Problem, or that the storage is overcommitted.
+func (s Storage) Warnings() []string {
+	switch {
+	case s.Problem != "":
+		return []string{s.Host + ": " + s.Problem}
+	case s.Overcommitted():
+		return []string{fmt.Sprintf("%s: the thin disks on storage %s can grow by %s, but %s are free: guests pause when it is full",
+			s.Host, s.Name, plain.Size(s.ProvisionedBytes-s.DiskBytes), plain.Size(s.FreeBytes))}
+	}
+	return nil
+}

@@ -113,8 +113,14 @@ func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
 	if info.FreeBytes != nil {
 		h.Disk = int64(min(*info.FreeBytes, 1<<60)) - hostinfo.LittleRoom
 	}
+	h.Named = placement.Storage{}
+	for _, s := range info.Storage {
+		if s.Name != pact.DefaultStorage && s.Problem == "" {
+			h.Named[s.Name] = int64(min(s.FreeBytes, 1<<60)) - hostinfo.LittleRoom
+		}
+	}
 	for guest, bytes := range o.Copies {
-		v.copies[guest] = append(v.copies[guest], placement.Copy{Host: at, Bytes: int64(min(bytes, 1<<50))})
+		v.copies[guest] = append(v.copies[guest], placement.Copy{Host: at, Bytes: int64(min(bytes, 1<<50)), Named: named(o.NamedCopies[guest])})
 	}
 	for _, n := range info.Networks {
 		if n.State == fencing.Lost || n.LosesFrames() {
@@ -122,6 +128,25 @@ func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
 			break
 		}
 	}
+}
+
+func named(bytes map[string]uint64) placement.Storage {
+	if len(bytes) == 0 {
+		return nil
+	}
+	all := placement.Storage{}
+	for storage, n := range bytes {
+		all[storage] = int64(min(n, 1<<50))
+	}
+	return all
+}
+
+// lacksStorage does not wait for a host's next offer, which knows nothing of a guest that is being created.
+func lacksStorage(h *placement.Host, s *pact.Spec) bool {
+	return h.Answers && slices.ContainsFunc(s.Disks, func(d pact.DiskSpec) bool {
+		_, has := h.Named[d.Storage]
+		return d.OnNamedStorage() && !has
+	})
 }
 
 // position is that of a host, or None.
@@ -150,6 +175,9 @@ func (v *survey) guest(p *picture.Guest) placement.Guest {
 		g.Coming = v.position(m.To)
 	}
 	for _, c := range g.Has { // an old copy may be larger than the guest is now
+		if g.Named == nil || c.Host == g.Primary {
+			g.Named = c.Named
+		}
 		if g.Disk = max(g.Disk, c.Bytes); c.Host == g.Primary {
 			g.Disk = c.Bytes
 			break
@@ -204,7 +232,8 @@ func (v *survey) unable(a *pact.Assignment) (hosts placement.Set) {
 	for at := range v.pool.Hosts {
 		name := v.pool.Hosts[at].Name
 		place := judge.Place{Unfit: v.p.Processors.Unfit(*a, name)}
-		if o := v.pic.Hosts[name].Offer; place.Bars(judge.NewReplica) != "" || o != nil && (slices.Contains(o.Lacks, needs) || slices.Contains(o.Lacks, media)) {
+		if o := v.pic.Hosts[name].Offer; place.Bars(judge.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
+			o != nil && (slices.Contains(o.Lacks, needs) || slices.Contains(o.Lacks, media)) {
 			hosts = hosts.With(at)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/mac"
+	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -36,6 +37,7 @@ file is missing. With --start, the starting host must be able to run the guest.
 Options of --disk, separated by commas:
 
   [size=]SIZE           disk size, e.g. 40G
+  storage=NAME          a directory under [storage] in the hosts' configuration (default: the state directory)
   bus=BUS               virtio (default), or sata or nvme for systems without virtio drivers
   readonly              read-only disk, which is not replicated
   serial=TEXT           1 to 20 printable ASCII characters, shown in /dev/disk/by-id as virtio-TEXT or nvme-Pollux_TEXT
@@ -221,7 +223,7 @@ func parseDisk(s string) (pact.DiskSpec, error) {
 	if s != "" && s[0] >= '0' && s[0] <= '9' {
 		s = "size=" + s
 	}
-	o, err := options(s, "size", "bus", "readonly", "serial", "queues", "logical-block", "physical-block")
+	o, err := options(s, "size", "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "storage")
 	if err != nil {
 		return pact.DiskSpec{}, err
 	}
@@ -251,6 +253,12 @@ func diskTraits(o map[string]string, size uint64) (d pact.DiskSpec, err error) {
 		return d, fmt.Errorf("serial=%s: expected 1 to 20 printable ASCII characters without spaces", serial)
 	}
 	d.Serial = serial
+	if name, given := o["storage"]; given {
+		d.SetStorage(name)
+		if err := cmp.Or(names.Storage(name), d.CheckStorage()); err != nil {
+			return d, fmt.Errorf("storage: %w", err)
+		}
+	}
 	if bus, given := o["bus"]; given {
 		if err := (*diskBus)(&d.Bus).Set(bus); err != nil {
 			return d, fmt.Errorf("bus=%s: %w", bus, err)

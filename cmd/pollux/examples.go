@@ -153,6 +153,8 @@ var examples = map[string][]string{
 	"host show":             {"pollux host show b"},
 	"host-shutdown":         {"pollux host-shutdown --dry-run"},
 	"image delete":          {"pollux image delete debian-12.iso"},
+	"storage":               {"pollux storage", "pollux storage --guests"},
+	"guest move-disk":       {"pollux guest move-disk pacs 1 bulk"},
 	"image list":            {"pollux image list"},
 	"image upload":          {"pollux image upload debian-12.iso"},
 	"init":                  {"pollux init --admit b=host --admit w=witness"},

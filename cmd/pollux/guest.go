@@ -26,7 +26,7 @@ func (p *program) guestCommand() *cobra.Command {
 		p.guestRestorePointsCommand(), p.guestFilesCommand(), p.guestSnapshotCommand(), p.guestCancelCommand())
 	addGroup(cmd, "Access and diagnostics", p.guestConsoleCommand(), p.guestScreenCommand(), p.guestScreenshotCommand(),
 		p.guestKeysCommand(), p.guestAgentCommand(), p.guestDumpCommand())
-	addGroup(cmd, "Hardware", p.guestSetCommand(), p.guestCPUCommand(), p.guestCDROMCommand(), p.guestBalloonCommand())
+	addGroup(cmd, "Hardware", p.guestSetCommand(), p.guestMoveDiskCommand(), p.guestCPUCommand(), p.guestCDROMCommand(), p.guestBalloonCommand())
 	settings := []*cobra.Command{p.guestObjectiveCommand(), p.guestTagCommand(), p.guestUntagCommand(), p.guestNoteCommand()}
 	for _, s := range api.Settings {
 		settings = append(settings, p.guestSettingCommand(s))

@@ -43,6 +43,7 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	f.BoolVar(&r.Isolated, "isolated", false, "disconnect the guest's NICs")
 	f.BoolVar(&r.Start, "start", false, "start the guest afterwards")
 	if makes {
+		f.StringVar(&r.Storage, "storage", "", "storage for all disks of a new guest (default: that of the original disks)")
 		f.StringSliceVar(&r.Hosts, "hosts", nil, "hosts of a new guest (default: the original's hosts, or the same number of others)")
 		f.StringVar(&r.Bridge, "bridge", "", "bridge for all NICs of a new guest, which keep their VLANs unless you write BRIDGE/VLAN or BRIDGE/none (default: the original's bridges)")
 	}
@@ -126,7 +127,7 @@ addresses: start it with --isolated to change them.`,
 func (p *program) guestCancelCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "cancel NAME",
-		Short:             "Cancel a running restore, revert, clone or snapshot",
+		Short:             "Cancel a running restore, revert, clone, snapshot or disk move",
 		Long:              "Aborts the job and discards its partial results. NAME is the guest that would receive the disks or the snapshot.",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,

@@ -118,7 +118,7 @@ Results go to standard output and errors to standard error.
 	root.PersistentFlags().StringVar(&p.socket, "socket", socket, "Unix socket of the daemon; also set by "+socketVariable)
 	root.PersistentFlags().StringVar(&p.api, "api", os.Getenv(apiVariable), "connect to a remote member's API with a user token: NAME@ADDRESS:PORT; also set by "+apiVariable)
 	root.PersistentFlags().StringVar(&p.apiToken, "api-token-file", os.Getenv(apiTokenVariable), "file with the user's token, - for standard input; also set by "+apiTokenVariable)
-	addGroup(root, "Guests and data", p.guestCommand(), p.diskCommand(), p.imageCommand(), p.backupCommand(), p.siteCommand(), p.encryptionCommand())
+	addGroup(root, "Guests and data", p.guestCommand(), p.diskCommand(), p.storageCommand(), p.imageCommand(), p.backupCommand(), p.siteCommand(), p.encryptionCommand())
 	addGroup(root, "Monitoring", p.statusCommand(), p.incidentCommand(), p.alarmCommand(), p.alertCommand(), p.tasksCommand(), p.loadCommand(),
 		p.whyCommand(), p.eventsCommand(), p.reportCommand(), p.evidenceCommand(), p.supportBundleCommand())
 	addGroup(root, "Installation", p.setupCommand(), p.initCommand(), p.joinCommand(), p.tokenCommand(), p.witnessCommand(), p.roleCommand())

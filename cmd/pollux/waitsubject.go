@@ -19,6 +19,7 @@ var clusterWaits = map[string]string{
 	"fence test":            "the fence devices to respond",
 	"guest agent":           "the agent in {guest} to respond",
 	"guest backup":          "the backup of {guest}",
+	"guest move-disk":       "disk {2} of {guest} to be moved",
 	"guest clone":           "the disks of {guest} to be copied to {2}",
 	"guest create":          "the hosts to set up {guest}",
 	"guest drill":           "the drill of {guest} to finish",

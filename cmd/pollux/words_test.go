@@ -85,6 +85,8 @@ var commandLines = map[string]string{
 	"guest balloon":         "ehr 64M",
 	"guest cdrom":           "ehr --eject",
 	"guest cancel":          "ehr",
+	"guest move-disk":       "ehr 0 bulk --no-wait",
+	"storage":               "",
 	"guest clone":           "ehr twin --no-wait",
 	"guest restore":         "ehr --from /srv --dry-run",
 	"guest restore-points":  "ehr",

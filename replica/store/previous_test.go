@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/internal/base/undo"
 	"github.com/pollux-ha/pollux/replica/journal"
 	"github.com/pollux-ha/pollux/replica/mark"
@@ -198,10 +198,10 @@ func (r *resyncRig) fillFileSystem() {
 		must(r.t, unix.Syncfs(int(f.Fd())))
 		free, total, err := r.w.previous.log.Space()
 		must(r.t, err)
-		if free <= hostinfo.Spared(total)*3/4 {
+		if free <= space.Reserve(total)*3/4 {
 			return
 		}
-		more := int64(free - hostinfo.Spared(total)/2)
+		more := int64(free - space.Reserve(total)/2)
 		must(r.t, unix.Fallocate(int(f.Fd()), 0, size, more))
 		size += more
 	}

@@ -1,6 +1,7 @@
 package loopdev
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -20,12 +21,23 @@ func MountDevice(t testing.TB, device, kind string, mkfsArgs ...string) string {
 	if out, err := exec.Command("/sbin/mkfs."+kind, append(mkfsArgs, "-q", device)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v (run make setup): %s", err, out)
 	}
+	return mount(t, device, kind, "")
+}
+
+// Tmpfs is Mount for a file system in memory, all of whose bytes are free.
+func Tmpfs(t testing.TB, bytes int64) string {
+	t.Helper()
+	return mount(t, "tmpfs", "tmpfs", fmt.Sprint("mode=700,size=", bytes))
+}
+
+func mount(t testing.TB, device, kind, options string) string {
+	t.Helper()
 	dir, err := os.MkdirTemp("", kind)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(dir) })
-	if err := unix.Mount(device, dir, kind, 0, ""); err != nil {
+	if err := unix.Mount(device, dir, kind, 0, options); err != nil {
 		t.Skipf("needs loop devices with %s: %v", kind, err)
 	}
 	t.Cleanup(func() {

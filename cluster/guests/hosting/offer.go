@@ -74,6 +74,7 @@ func (o *Offers) copies() (map[string]uint64, map[string]map[string]uint64) {
 			case !d.OnNamedStorage():
 				all[a.Guest] += space.Allocated(info)
 			case named[a.Guest] == nil:
+				all[a.Guest] += 0 // it lists every copy
 				named[a.Guest] = map[string]uint64{d.Storage: space.Allocated(info)}
 			default:
 				named[a.Guest][d.Storage] += space.Allocated(info)

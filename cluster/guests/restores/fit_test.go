@@ -10,6 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 func found() Found {
@@ -101,7 +102,7 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 		{gib, 127 << 20, 0, "128 MiB are reserved"},
 		{100 << 20, 21 << 20, 1 << 20, ""},
 	} {
-		verdict(t, fmt.Sprint(tc), Room{"/x", tc.free, tc.total}.Takes(tc.need), tc.refuse)
+		verdict(t, fmt.Sprint(tc), space.Budget{Path: "/x", FreeBytes: tc.free, TotalBytes: tc.total}.Takes(tc.need), tc.refuse)
 	}
 }
 
@@ -135,7 +136,7 @@ func TestFormOfAnOrder(t *testing.T) {
 func TestAJobIsStoppedInTime(t *testing.T) {
 	ctx, stop := context.WithCancelCause(t.Context())
 	j := &job{stop: stop}
-	defer j.watch(ctx, func() error { return Room{TotalBytes: 1 << 30}.Takes(0) })()
+	defer j.watch(ctx, func() error { return space.Budget{TotalBytes: 1 << 30}.Takes(0) })()
 	<-ctx.Done()
 	verdict(t, "its commit", j.commit(ctx), "free up disk space")
 }

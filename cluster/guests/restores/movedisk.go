@@ -151,7 +151,10 @@ func (d *Desk) moveHere(ctx context.Context, j *job) error {
 		}
 		return nil, errors.Join(d.copyAndSwitch(ctx, j, m), m.Clean())
 	})
-	return err
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
 }
 
 func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {

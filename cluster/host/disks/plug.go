@@ -17,8 +17,7 @@ import (
 
 // OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
 // number has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
-func OpenNew(cfg *config.Config, guest string, number int, d pact.DiskSpec) (*os.File, error) {
-	dir := cfg.GuestDir(guest)
+func OpenNew(cfg *config.Config, dir string, number int, d pact.DiskSpec) (*os.File, error) {
 	path := ownPath(dir, number)
 	if err := clearForNew(path, d); err != nil {
 		return nil, err
@@ -28,7 +27,7 @@ func OpenNew(cfg *config.Config, guest string, number int, d pact.DiskSpec) (*os
 			return nil, err
 		}
 	}
-	if err := allocate(cfg, guest, path, d); err != nil {
+	if err := allocate(cfg, filepath.Base(dir), path, d); err != nil {
 		return nil, err
 	}
 	flags := os.O_RDWR | os.O_CREATE | unix.O_NOFOLLOW

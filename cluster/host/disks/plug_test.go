@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
@@ -36,7 +37,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, err := OpenNew(dir, 1, plugged)
+		f, err := OpenNew(&config.Config{}, dir, 1, plugged)
 		f.Close()
 		is, _ := os.ReadFile(path)
 		aside, _ := os.ReadFile(path + asideSuffix)
@@ -52,7 +53,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 	if err := os.Symlink("elsewhere", ownPath(dir, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenNew(dir, 1, plugged); err == nil || !strings.Contains(err.Error(), "is a link") {
+	if _, err := OpenNew(&config.Config{}, dir, 1, plugged); err == nil || !strings.Contains(err.Error(), "is a link") {
 		t.Errorf("a link: %v", err)
 	}
 }

@@ -50,9 +50,12 @@ func New(dir string, reserve uint64) *Store {
 // Path is the file of an image.
 func (s *Store) Path(sum string) string { return filepath.Join(s.dir, sum) }
 
-// Fits checks that the budget has size more bytes.
+// Fits checks that the budget has size more bytes. With 0 it checks only that the reserve is free.
 func (s *Store) Fits(size int64) error {
 	b, err := space.Of(s.dir)
+	if size == 0 {
+		b.ClaimedBytes = 0
+	}
 	return cmp.Or(err, s.fits(b, size))
 }
 

@@ -13,9 +13,8 @@ import (
 	"testing/iotest"
 
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/tests/loopdev"
 )
-
-func roomy() (Space, error) { return Space{Free: 1 << 40}, nil }
 
 func files(t *testing.T, s *Store) int {
 	t.Helper()
@@ -45,23 +44,22 @@ func TestFailedWritesLeaveNothing(t *testing.T) {
 		"checksum":  {t.Context(), bytes.NewReader(data), strings.Repeat("0", 64), ErrChecksum},
 		"cancelled": {cancelled, bytes.NewReader(data), "", context.Canceled},
 	} {
-		s := New(t.TempDir(), roomy)
+		s := New(t.TempDir(), 0)
 		watched := readerFunc(func(p []byte) (int, error) {
 			if files(t, s) > 0 {
 				t.Errorf("%s: a crash now would leave a file", name)
 			}
 			return c.r.Read(p)
 		})
-		if _, _, err := s.Write(c.ctx, watched, int64(len(data)), c.sum); !errors.Is(err, c.want) || files(t, s) > 0 || s.incoming != 0 {
-			t.Errorf("%s: %v, %d files, %d bytes expected", name, err, files(t, s), s.incoming)
+		if _, _, err := s.Write(c.ctx, watched, int64(len(data)), c.sum); !errors.Is(err, c.want) || files(t, s) > 0 {
+			t.Errorf("%s: %v, %d files", name, err, files(t, s))
 		}
 	}
 }
 
 func TestReservedSpaceStaysFree(t *testing.T) {
 	const size = 2 * recheckBytes
-	space, read := Space{Free: 1000 + size, Reserved: 1000}, 0
-	s := New(t.TempDir(), func() (Space, error) { return space, nil })
+	s, read := New(loopdev.Tmpfs(t, 4096+size), 4096), 0
 	if s.Fits(size) != nil || s.Fits(size+1) == nil {
 		t.Fatal("exactly the space beyond the reserve fits")
 	}
@@ -70,17 +68,19 @@ func TestReservedSpaceStaysFree(t *testing.T) {
 			t.Error("a second write is promised the same space")
 		}
 		read += len(p)
-		space.Free -= uint64(len(p))
-		space.Reserved = 1001 // a guest was created meanwhile
+		s.reserve = 4097 // as if a guest had written meanwhile
 		return len(p), nil
 	}), size, "")
 	if !errors.Is(err, refusal.ErrRefused) || read != recheckBytes || files(t, s) > 0 {
 		t.Errorf("%v after %d bytes", err, read)
 	}
+	if err := s.Fits(size - 1); err != nil {
+		t.Errorf("the failed write still claims space: %v", err)
+	}
 }
 
 func TestVerifyAndSweep(t *testing.T) {
-	s := New(t.TempDir(), roomy)
+	s := New(t.TempDir(), 0)
 	write := func() (string, func()) {
 		sum, unpin, err := s.Write(t.Context(), strings.NewReader("abc"), 3, "")
 		if b, _ := os.ReadFile(s.Path(sum)); err != nil || string(b) != "abc" || sum != fmt.Sprintf("%x", sha256.Sum256(b)) {

@@ -82,7 +82,7 @@ func (h *Host) send(p *process.Process, a pact.Assignment, d pact.Device) {
 	if d.Card != nil {
 		o.Path = taps.Name(a.Guest, d.Number)
 		files, err = taps.Open(h.Config, a, d.Number, *d.Card)
-	} else if f, failed := disks.OpenNew(h.Config, a.Guest, d.Number, *d.Disk); failed == nil {
+	} else if f, failed := disks.OpenNew(h.Config, h.Config.GuestDir(a.Guest), d.Number, *d.Disk); failed == nil {
 		o.Path, files = f.Name(), []*os.File{f}
 		if p.Follows(link.BackupTracking) {
 			if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk

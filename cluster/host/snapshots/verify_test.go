@@ -147,7 +147,7 @@ func TestReportOmitsOlderSnapshots(t *testing.T) {
 	s := &Shelf{}
 	for i := range 289 {
 		for _, guest := range []string{"h", "g"} {
-			s.add(hostinfo.Snapshot{Guest: guest, Name: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Planned: i > 0, Reflink: true})
+			s.add(Entry{Snapshot: hostinfo.Snapshot{Guest: guest, Name: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Planned: i > 0, Reflink: true}})
 		}
 		s.Report()
 	}

@@ -15,12 +15,13 @@ type ledger struct {
 // account is a host with what it has.
 type account struct {
 	*Host
-	lost     bool  // in a forecast
-	capacity int64 // Memory, or what it would be after a purchase
-	memory   int64 // of the copies that it has or gets
-	resting  int64 // of those of stopped guests of the pool, which only decides between hosts that have room
-	disk     int64 // that is free once its copies are filled
-	cpus     int   // of the guests that run there
+	lost     bool    // in a forecast
+	capacity int64   // Memory, or what it would be after a purchase
+	memory   int64   // of the copies that it has or gets
+	resting  int64   // of those of stopped guests of the pool, which only decides between hosts that have room
+	disk     int64   // that is free once its copies are filled
+	named    Storage // the same
+	cpus     int     // of the guests that run there
 }
 
 // entry is a guest with where it is.
@@ -40,7 +41,7 @@ func (a *account) over() bool  { return a.memory > a.capacity }
 func newLedger(p *Pool) *ledger {
 	l := &ledger{hosts: make([]account, len(p.Hosts)), guests: make([]entry, len(p.Guests))}
 	for h := range p.Hosts {
-		l.hosts[h] = account{Host: &p.Hosts[h], capacity: p.Hosts[h].Memory, disk: p.Hosts[h].Disk}
+		l.hosts[h] = account{Host: &p.Hosts[h], capacity: p.Hosts[h].Memory, disk: p.Hosts[h].Disk, named: p.Hosts[h].Named}
 	}
 	for i := range p.Guests {
 		g, e := &p.Guests[i], &l.guests[i]
@@ -116,6 +117,7 @@ func (l *ledger) book(e *entry, host int, times int64) {
 	stranded := e.State == Down && e.Primary != None && !l.hosts[e.Primary].Answers
 	if (e.State < Spoilt || host != e.Replica) && !e.Barred.Has(host) && !stranded {
 		a.disk -= times * e.needs(host)
+		a.named = a.named.after(e.Guest, host, times)
 	}
 }
 
@@ -151,7 +153,9 @@ func (l *ledger) hindrance(e *entry, host int) hindrance {
 }
 
 // full says that a host has no room for a guest's disks.
-func (l *ledger) full(e *entry, host int) bool { return e.needs(host) > max(l.hosts[host].disk, 0) }
+func (l *ledger) full(e *entry, host int) bool {
+	return e.needs(host) > max(l.hosts[host].disk, 0) || l.hosts[host].named.short(e.Guest, host)
+}
 
 // oneRoom says that a guest wants two rooms, and would not have them with its replica on a host.
 func (l *ledger) oneRoom(e *entry, host int) bool {
@@ -191,7 +195,7 @@ func (l *ledger) best(e *entry, enough func(host int) bool) int {
 		// What weighs most comes first: a network, the rooms, the backup plan, the guests to be apart from, disks that are there already, memory that is left.
 		_, copies := l.beside(e, h)
 		a := &l.hosts[h]
-		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | one(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | one(e.needs(h) == e.Disk)<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
+		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | one(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | one(e.isNewOn(h))<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
 		if best == None || rank < least {
 			best, least = h, rank
 		}

@@ -64,7 +64,8 @@ func (p *Pool) finish() {
 // complete has a guest protected by a host.
 func (p *Pool) complete(g *Guest, host int) {
 	p.Hosts[host].Disk -= g.needs(host)
-	g.Has = append([]Copy{{host, g.Disk}}, g.Has...)
+	p.Hosts[host].Named = p.Hosts[host].Named.after(g, host, 1)
+	g.Has = append([]Copy{{host, g.Disk, g.Named}}, g.Has...)
 	g.State, g.Replica, g.Coming = Protected, host, None
 }
 

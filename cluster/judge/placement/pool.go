@@ -32,8 +32,9 @@ type Host struct {
 	Name   string
 	Room   string // in the building; "": not known
 	Labels []string
-	Memory int64 // that its guests may take in all
-	Disk   int64 // that is free
+	Memory int64   // that its guests may take in all
+	Disk   int64   // that is free
+	Named  Storage // the same
 	CPUs   int
 
 	Answers bool
@@ -60,6 +61,7 @@ type Guest struct {
 	Name   string
 	Memory int64 // that a copy takes
 	Disk   int64
+	Named  Storage // what its disks take on named storage, besides Disk
 	CPUs   int
 
 	State   State
@@ -88,6 +90,7 @@ type Guest struct {
 type Copy struct {
 	Host  int
 	Bytes int64
+	Named Storage
 }
 
 // Set is one of hosts. Guests may share one.

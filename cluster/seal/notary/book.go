@@ -28,8 +28,6 @@ const (
 	headFile = "head"
 	// markEvery is how many records lie between two places at which reading can begin.
 	markEvery = 256
-	// Copies leave a twentieth of the file system to Raft and to guests, and so many bytes at most.
-	reserveMax = 1 << 30
 	// roomEvery is after how many bytes the room is looked at again.
 	roomEvery = 8 << 20
 )

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // ErrForbidden says that a file is there, or could be, and that the host does not let guests have it.
@@ -106,7 +107,7 @@ func (r Rules) Check(path string) error {
 }
 
 func (r Rules) check(at location, info fs.FileInfo) error {
-	if r.ofPollux(at) || slices.ContainsFunc(r.Closed, func(c string) bool { return at.in(c) || same(c, info) }) {
+	if r.ofPollux(at) || volume.Is(at.path) || slices.ContainsFunc(r.Closed, func(c string) bool { return at.in(c) || same(c, info) }) {
 		return fmt.Errorf("%w: %s is reserved for Pollux", ErrForbidden, at)
 	}
 	switch {

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // switchOn gives every key of a configuration that is empty, of its sections too, a value of values. One that is missing there gets
@@ -86,6 +87,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"api_certificate_file":          chain,
 		"api_key_file":                  key,
 		"bridges":                       map[string]string{"lan": "br-lan"},
+		"storage":                       map[string]string{"bulk": filepath.Dir(file(volume.Marker))},
 		"drills.commands":               map[string][]string{"ready": {"/bin/true"}},
 		"firmware.code":                 file("OVMF_CODE_4M.fd"),
 		"firmware.vars":                 file("OVMF_VARS_4M.fd"),

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
@@ -29,14 +28,15 @@ type Point struct {
 
 // OpenPoint opens a restore point of any kind, with the host's keys.
 func OpenPoint(s exports.Source) (*Point, error) {
-	openDir, open := s.Targets.OpenDir, (*Point).openImages
+	open := (*Point).openImages
+	openDir := func(path string) (fsproxy.Dir, error) { return fsproxy.Local(s.Targets.OpenDir(path)) }
 	if s.Point.Name != "" { // a snapshot is in the state directory
-		openDir = os.OpenRoot
+		openDir = fsproxy.OpenLocal
 	}
 	if s.Point.Reflink {
 		open = (*Point).openReflink
 	}
-	dir, err := fsproxy.Local(openDir(s.Point.Directory))
+	dir, err := openDir(s.Point.Directory)
 	if err != nil {
 		return nil, fmt.Errorf("open the restore point: %w", err)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/fencing/agent"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // filesTime bounds the look at files that a configuration names beside the state directory: they may be on a server that does not answer, and a
@@ -176,6 +177,8 @@ func (n Named) look() error {
 	case aBridge:
 		_, err := taps.FindBridge(n.path, pact.NetSpec{Bridge: strings.TrimPrefix(n.key, bridgesKey)})
 		return err
+	case aStorage:
+		return volume.CheckMounted(n.path)
 	case aSecret:
 		_, err := agent.ReadSecrets(n.path)
 		return err

@@ -212,6 +212,7 @@ const (
 	aDirectory
 	aSecret // which only its owner may read
 	aBridge
+	aStorage
 )
 
 // directories are the daemon's own, which it makes.
@@ -228,6 +229,9 @@ func files(c *config.Config) (all []Named) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		add(bridgesKey+plain.Text(name), c.Bridges[name], aBridge, true)
+	}
+	for _, name := range c.StorageNames()[1:] {
+		add("storage."+name, c.Storage[name], aStorage, true)
 	}
 	add("firmware.code", c.Firmware.Code, aFile, true)
 	add("firmware.vars", c.Firmware.Vars, aFile, true)

@@ -100,7 +100,7 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 var ErrNoRoom = errors.New("not enough disk space")
 
 func noRoom(need, free int64, where string) error {
-	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free", ErrNoRoom, plain.Size(uint64(need)), where, plain.Size(uint64(free)))
+	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, plain.Size(uint64(need)), where, plain.Size(uint64(free)))
 }
 
 // Prepared is a disk that is read and has not got its name yet. Whoever imports several disks, of which
@@ -129,7 +129,7 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 		return nil, err
 	}
 	p := &Prepared{path: path, from: s, to: t}
-	if err := p.read(ctx, o); err != nil {
+	if err := t.withinBudget(ctx, o, p.read); err != nil {
 		err = t.abandon(err)
 		p.Close()
 		return nil, err

@@ -1,6 +1,7 @@
 package diskimage
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
@@ -52,9 +54,11 @@ type target struct {
 	begun, named bool
 
 	// Of a file only.
-	dir  string
-	note note
-	lost string // why an earlier import was of no use
+	dir   string
+	note  note
+	claim *space.Claim // nil outside withinBudget
+	goal  uint64       // the space that the file will take
+	lost  string       // why an earlier import was of no use
 }
 
 // note says how far a copy has got. It lies beside the disk, and is written when that much is durable.
@@ -185,6 +189,8 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 			return err
 		} else if n > free {
 			return noRoom(n, free, t.path)
+		} else if err := t.expect(n); err != nil {
+			return err
 		}
 	}
 	if err := t.disk.Truncate(t.size); err != nil {
@@ -193,13 +199,54 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 	return nil
 }
 
-// room is what a file system has for more, and for all.
+// room is what the budget of a file system has for a new import, and its size.
 func room(dir string) (free, total int64, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, 0, err
+	b, err := space.Of(dir)
+	return int64(b.Available()), int64(b.TotalBytes), err
+}
+
+// expect claims so much more space for the file.
+func (t *target) expect(bytes int64) error {
+	if t.claim == nil || bytes == 0 {
+		return nil
 	}
-	return int64(st.Bavail) * st.Bsize, int64(st.Blocks) * st.Bsize, nil
+	t.goal = t.allocated() + uint64(bytes)
+	return t.claim.Take(uint64(bytes))
+}
+
+func (t *target) allocated() uint64 {
+	info, err := t.disk.Stat()
+	if err != nil {
+		return 0
+	}
+	return space.Allocated(info)
+}
+
+// withinBudget runs an import into a file, and stops it when others have used up the space.
+func (t *target) withinBudget(ctx context.Context, o Options, read func(context.Context, Options) error) (err error) {
+	if t.isDevice() {
+		return read(ctx, o)
+	}
+	if t.claim, err = space.Open(filepath.Dir(t.path)); err != nil {
+		return err
+	}
+	defer func() { t.claim.Close(); t.claim = nil }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	progress := o.Progress
+	o.Progress = func(done, total int64) {
+		t.claim.Set(t.goal - min(t.goal, t.allocated()))
+		if err := t.claim.Check(); err != nil {
+			cancel(err)
+		}
+		if progress != nil {
+			progress(done, total)
+		}
+	}
+	if err = read(ctx, o); err != nil && blockfile.NoRoom(context.Cause(ctx)) {
+		return context.Cause(ctx)
+	}
+	return err
 }
 
 // reached makes durable what is written, and notes it.

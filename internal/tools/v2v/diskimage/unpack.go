@@ -120,7 +120,7 @@ func (j *job) fits(ctx context.Context, written int64) (counted bool, err error)
 		return nil
 	})
 	if errors.Is(err, errEnough) {
-		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free", ErrNoRoom, plain.Size(uint64(all)), j.to.path, plain.Size(uint64(free+written)))
+		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, plain.Size(uint64(all)), j.to.path, plain.Size(uint64(free+written)))
 	}
 	return err == nil, err
 }

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+func (p *program) storageCommand() *cobra.Command {
+	var byGuest bool
+	cmd := &cobra.Command{
+		Use: "storage", Short: "List each host's storage, and what uses it", ValidArgs: []string{"list"},
+		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
+		Long: `PROVISIONED is the size that the thin disks can grow to, and DISKS what they have allocated. Imports, uploads,
+snapshots, restores and disk moves leave the RESERVE free for running guests.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := p.client().Storage(cmd.Context())
+			show := showStorage
+			if byGuest {
+				show = showStorageByGuest
+			}
+			for _, s := range all {
+				warn(cmd, s.Warnings())
+			}
+			return p.respond(cmd, all, err, func(w io.Writer) { show(w, all) })
+		},
+	}
+	cmd.Flags().BoolVar(&byGuest, "guests", false, "list the guests on each storage, largest first")
+	return p.withOutput(cmd)
+}
+
+func showStorage(w io.Writer, all console.StorageList) {
+	fmt.Fprintln(w, "HOST\tSTORAGE\tSIZE\tFREE\tRESERVE\tPROVISIONED\tDISKS\tSNAPSHOTS\tIMAGES\tOTHER\tPATH")
+	for _, s := range all {
+		fmt.Fprintf(w, "%s\t%s\t", s.Host, s.Name)
+		for _, n := range []uint64{s.TotalBytes, s.FreeBytes, s.ReserveBytes, s.ProvisionedBytes, s.DiskBytes, s.SnapshotBytes, s.ImageBytes, s.OtherBytes} {
+			if s.Problem != "" {
+				fmt.Fprint(w, "-\t")
+			} else {
+				fmt.Fprint(w, bytesText(n), "\t")
+			}
+		}
+		fmt.Fprintln(w, cmp.Or(s.Path, "-"))
+	}
+}
+
+func showStorageByGuest(w io.Writer, all console.StorageList) {
+	fmt.Fprintln(w, "HOST\tSTORAGE\tGUEST\tPROVISIONED\tDISKS\tSNAPSHOTS")
+	for _, s := range all {
+		for _, g := range s.Guests {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Host, s.Name, g.Guest, bytesText(g.ProvisionedBytes), bytesText(g.DiskBytes), bytesText(g.SnapshotBytes))
+		}
+	}
+}
+
+func (p *program) guestMoveDiskCommand() *cobra.Command {
+	var r console.MoveDiskRequest
+	var wait waiting
+	cmd := &cobra.Command{
+		Use: "move-disk NAME DISK STORAGE", Short: "Move a stopped guest's disk to another storage", Args: cobra.ExactArgs(3),
+		Long: `DISK is the disk's number, from 0. STORAGE is a name from "pollux storage", where "default" is the state directory.
+Each host of the guest copies its own file, and deletes the old one once all have finished.`,
+		ValidArgsFunction: p.completeGuests,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if r.Disk, err = strconv.Atoi(strings.TrimPrefix(args[1], "disk")); err != nil || r.Disk < 0 {
+				return usagef("%q is not a disk number: the first disk is 0", args[1])
+			}
+			r.Storage, r.Operator = args[2], operator()
+			b, err := p.client().MoveDisk(cmd.Context(), args[0], r)
+			if err != nil {
+				return err
+			}
+			if warn(cmd, b.Warnings); !r.DryRun {
+				err = p.awaitJob(cmd, wait, b)
+			}
+			return p.respond(cmd, b, err, func(w io.Writer) {
+				verb := "is on"
+				if r.DryRun || wait.noWait {
+					verb = "moves to"
+				}
+				fmt.Fprintf(w, "%sdisk %d of guest %s %s storage %s\n", wouldBe(r.DryRun), r.Disk, b.Guest, verb, r.Storage)
+				for _, note := range b.Notes {
+					fmt.Fprintln(w, note)
+				}
+				if r.DryRun && b.NeedsBytes > 0 {
+					fmt.Fprintln(w, needs(b))
+				}
+			})
+		},
+	}
+	wait.flags(cmd, &r.DryRun)
+	return p.withOutput(cmd)
+}
