@@ -13,6 +13,7 @@ func (d *Daemon) newStorage() *storage.Watch {
 		Config: d.cfg, Guest: d.node.Guest, GuestsOf: d.node.GuestsOf,
 		Snapshots: func() []*snapshots.Entry { return d.guests.DiskJobs.Shelved() },
 		Returned: func() {
+			d.guests.DiskJobs.StorageReturned()
 			for _, k := range d.keepers.Keepers() {
 				k.Retry()
 			}

@@ -180,6 +180,14 @@ func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
 	return err
 }
 
+// StorageReturned does what had to wait for a storage directory to be mounted.
+func (d *Desk) StorageReturned() {
+	d.recoverVolumes()
+	for _, e := range d.shelf.All() {
+		d.p.Catalog.Refresh(e.Guest)
+	}
+}
+
 // recoverVolumes follows storage directories whose path has changed, and removes what interrupted moves have left.
 func (d *Desk) recoverVolumes() {
 	cfg := d.p.Config

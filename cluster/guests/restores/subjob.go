@@ -1,6 +1,7 @@
 package restores
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -37,7 +38,7 @@ func (d *Desk) runSubjob(o Order, kind string, work func(context.Context, *job) 
 		err := work(ctx, j)
 		j.set(func(t *hostinfo.DiskJob) {
 			if t.Done = true; err != nil {
-				t.Error = err.Error()
+				t.Error = cmp.Or(context.Cause(ctx), err).Error()
 			}
 		})
 	})

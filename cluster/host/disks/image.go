@@ -54,7 +54,7 @@ func Images(cfg *config.Config, guest string, s pact.Spec) (list []string, err e
 func hasData(path string) (bool, error) {
 	f, err := os.Open(path)
 	if v, owns := volume.Of(path); owns && errors.Is(err, fs.ErrNotExist) {
-		return false, volume.CheckMounted(v.Root)
+		return false, v.CheckMounted()
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

@@ -59,7 +59,7 @@ func Adopt(link, root, guest, file string) error {
 // findDevice is blockdev.Find. For a volume it fails only if the storage is not mounted: otherwise a missing file is a lost disk.
 func findDevice(path string) (*blockdev.Device, error) {
 	if v, owns := volume.Of(path); owns {
-		return nil, volume.CheckMounted(v.Root)
+		return nil, v.CheckMounted()
 	}
 	return blockdev.Find(path)
 }

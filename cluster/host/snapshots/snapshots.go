@@ -301,6 +301,9 @@ func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
 
 // move takes a snapshot off the shelf. Somebody may have removed it by hand.
 func (s *Shelf) move(n hostinfo.Snapshot, to string) error {
+	if err := volume.CheckIn(s.Path(n)); err != nil { // its volumes would be left behind
+		return err
+	}
 	if err := durable.Rename(s.Path(n), to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the snapshot %s of %s: %w", n.Name, n.Guest, err)
 	}

@@ -22,7 +22,7 @@ func OpenLocal(path string) (Dir, error) {
 		return dir, nil
 	}
 	for _, v := range volumes {
-		if err := volume.CheckMounted(v.Root); err != nil {
+		if err := v.CheckMounted(); err != nil {
 			dir.Close()
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}

@@ -30,7 +30,17 @@ const (
 // Supported reports whether a path is on XFS or Btrfs. Others, such as ZFS and NFS, accept some clone calls and fail or shorten others.
 func Supported(path string) bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(path, &fs) == nil && (fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC)
+	return unix.Statfs(path, &fs) == nil && supports(&fs)
+}
+
+// SupportedFile is Supported for an open file.
+func SupportedFile(f *os.File) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(int(f.Fd()), &fs) == nil && supports(&fs)
+}
+
+func supports(fs *unix.Statfs_t) bool {
+	return fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC
 }
 
 // Check returns why a file can't be cloned into a directory.

@@ -55,6 +55,22 @@ func CheckMounted(root string) error {
 	return nil
 }
 
+// CheckMounted fails if the volume's storage is not mounted. It does not suggest the Marker, with which the volume would count as lost.
+func (v Volume) CheckMounted() error {
+	if CheckMounted(v.Root) != nil {
+		return fmt.Errorf("%s is not mounted: mount the file system that has %s", v.Root, v.Name)
+	}
+	return nil
+}
+
+// CheckIn is CheckMounted for the volumes of a directory.
+func CheckIn(dir string) (err error) {
+	for _, v := range In(dir) {
+		err = cmp.Or(err, v.CheckMounted())
+	}
+	return err
+}
+
 // Is reports whether a resolved path is that of a volume.
 func Is(path string) bool { return layout.MatchString(path) }
 
@@ -118,7 +134,7 @@ func (v Volume) Link(link string) error {
 // Remove deletes a file or link, and the volume that it owns. While the storage is not mounted, it fails and keeps the link.
 func Remove(path string) error {
 	if v, owns := Of(path); owns {
-		if err := CheckMounted(v.Root); err != nil {
+		if err := v.CheckMounted(); err != nil {
 			return err
 		}
 		if err := cmp.Or(os.Remove(v.Path()), durable.SyncDir(filepath.Dir(v.Path()))); err != nil && !errors.Is(err, fs.ErrNotExist) {
