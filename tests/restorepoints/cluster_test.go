@@ -79,7 +79,7 @@ func newRun(t *testing.T, seed uint64, s storage) *run {
 	dir := r.Node("a").Config.GuestDir(guest)
 	r.must(os.MkdirAll(dir, 0o700))
 	create := []string{"guest", "create", guest, "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "16M", "--cpus", "1",
-		"--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", "size=2112K"}
+		"--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", "size=2112K,storage=" + s.named()}
 	for i, size := range []int{dataBytes, ballastBytes} {
 		r.must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("disk%d.raw", i+1)), initialData(i+1, size), 0o600))
 		create = append(create, "--disk", fmt.Sprint("size=", size))

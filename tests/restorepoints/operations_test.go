@@ -67,7 +67,9 @@ var (
 		return c.setHardware(pact.Hardware{DiskBytes: sizes})
 	}}
 	addDisk = &operation{name: "add disk", needs: lacksExtraDisk, group: hardware, do: func(c *call) error {
-		return c.setHardware(pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}})
+		disk := pact.DiskSpec{SizeBytes: 1 << 20}
+		disk.SetStorage(c.storage.named())
+		return c.setHardware(pact.Hardware{AddDisks: []pact.DiskSpec{disk}})
 	}}
 	removeDisk = &operation{name: "remove disk", needs: hasExtraDisk, group: hardware, do: func(c *call) error {
 		if err := stop.do(c); err != nil { // the ledger ignores requests to unplug

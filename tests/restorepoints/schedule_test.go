@@ -23,6 +23,9 @@ func (r *run) play(steps int) {
 		r.insist(backupReplica)
 		r.insist(memorySnapshot)
 	}
+	if r.storage.split() {
+		r.openingSplit()
+	}
 	for range steps {
 		r.take(r.draw())
 		if turn := r.random.Int(); turn%3 == 0 {
@@ -33,10 +36,17 @@ func (r *run) play(steps int) {
 	for _, p := range r.points {
 		r.reread(p)
 	}
+	if r.storage.split() {
+		r.checkVolumes()
+	}
 	r.report()
 }
 
 func (r *run) draw() (s step) {
+	operations, faults := operations, faults
+	if r.storage.split() {
+		operations, faults = append(slices.Clip(operations), moveDisk, moveDisk), append(slices.Clip(faults), fillBulk, fillBulk, fillBulk)
+	}
 	for n := 2 + r.random.IntN(2); len(s.operations) < n; {
 		o := pick(r.random, operations...)
 		if r.possible(o) && !slices.ContainsFunc(s.operations, func(other *operation) bool { return other == o || o.group != none && o.group == other.group }) {

@@ -83,7 +83,7 @@ func (r *run) take(s step) {
 	r.logf("step %d: term %d, primary %s, replica %q, %s", r.number, r.before.Term, r.before.Primary, r.before.Replica, mode)
 	if s.early {
 		r.inject(s)
-		if r.before.Replica != "" {
+		if r.before.Replica != "" && s.fault != fillEveryBulk {
 			r.awaitWrites()
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
-// storage is "tmp" for the temporary directory or a file system such as "xfs", optionally followed by "+encrypted"; or mixed.
+// storage is "tmp" for the temporary directory or a file system such as "xfs", optionally followed by "+split" and "+encrypted"; or mixed.
 type storage string
 
 // mixed covers everything in one run: XFS, full copies on host a, and encryption after the opening steps.
@@ -27,7 +27,8 @@ func (s storage) fileSystem() string {
 	if s == mixed {
 		return "xfs"
 	}
-	return strings.TrimSuffix(string(s), "+encrypted")
+	kind, _, _ := strings.Cut(string(s), "+")
+	return kind
 }
 
 func (s storage) encrypted() bool { return strings.HasSuffix(string(s), "+encrypted") }
@@ -54,6 +55,9 @@ func (r *run) prepareStorage() {
 	if r.storage == mixed {
 		r.must(os.Symlink(r.t.TempDir(), filepath.Join(r.Node("a").Config.StateDir, "snapshots")))
 	}
+	if r.storage.split() {
+		r.configureBulk()
+	}
 	if r.storage.encrypted() {
 		r.enableEncryption()
 	}
@@ -69,8 +73,9 @@ func (r *run) enableEncryption() {
 	r.encryptedSince = time.Now()
 }
 
+// readPoint allows full copies after a disk move, which a host may have missed.
 func (r *run) readPoint(p console.RestorePoint) (content, error) {
-	if p.Name != "" && r.storage.fileSystem() != "tmp" && p.Reflink != r.storage.reflinks(p.Hosts[0]) {
+	if p.Name != "" && r.storage.fileSystem() != "tmp" && p.Reflink != r.storage.reflinks(p.Hosts[0]) && (p.Reflink || r.counts[moveDisk.name].tried == 0) {
 		r.t.Fatalf("%s on %s: reflink is %t", p.Label(), r.storage, p.Reflink)
 	}
 	dir, format, suffix := p.Directory, "qcow2", fmt.Sprintf(".%d.qcow2", p.Number)

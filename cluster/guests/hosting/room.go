@@ -225,7 +225,7 @@ func (r room) short(source room) (lacks []string) {
 	}
 	for _, n := range r.needs(missing) {
 		if n.Bytes > n.FreeBytes {
-			lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", n.Bytes>>20, n.FreeBytes>>20, n.Path))
+			lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", (n.Bytes+1<<20-1)>>20, n.FreeBytes>>20, n.Path))
 		}
 	}
 	// Where memory runs out the kernel ends processes, and those may be other guests'.

@@ -9,6 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
+// imageSpare is the room that is asked for beside that of the guest's memory, in bytes: for its machine's state. The host has deducted space.Floor.
+const imageSpare = 64 << 20
+
 // CheckSuspend says why a host with a copy of a running guest could not save its memory.
 func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
 	for _, p := range a.Parties() {
@@ -28,11 +31,11 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a pact.Assignment) error {
 
 // lacksForImage counts all of the guest's memory: until it stands still it can fill it with what does not compress.
 func (r room) lacksForImage(s pact.Spec) string {
-	switch need := s.MemoryBytes; {
+	switch need := s.MemoryBytes + imageSpare; {
 	case !r.Suspends:
 		return "the guest's process there runs an earlier version, which can't save its memory: `pollux guest renew` replaces it"
 	case r.ImageBytes < need:
-		return fmt.Sprintf("the guest's memory may need %s, but %s are left for it in %s: free up disk space there", Size(need), Size(r.ImageBytes), r.StateDir)
+		return fmt.Sprintf("the guest's memory may need %s, but %s are left beside its disks in %s: free up disk space there", Size(need), Size(r.ImageBytes), r.StateDir)
 	}
 	return ""
 }

@@ -41,7 +41,7 @@ func TestACopyThatLacksPartOfTheDisksIsDiscarded(t *testing.T) {
 		return pact.Assignment{Guest: "g", Spec: pact.Spec{Disks: disks}}
 	}
 	small, large := pact.DiskSpec{SizeBytes: 512}, pact.DiskSpec{SizeBytes: 1024}
-	set, err := beginSet(t.TempDir(), with(small))
+	set, err := new(Desk).beginSet(t.TempDir(), with(small))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,11 @@ func TestNext(t *testing.T) {
 		"old disks are preferred": {"ab8 cd8", func(p *Pool, _ []*Rule) {
 			lose(p, 0, 1)
 			p.Hosts[2].Memory *= 2
-			p.Guests[0].Disk, p.Guests[0].Has = gib, []Copy{{3, gib / 2}}
+			p.Guests[0].Disk, p.Guests[0].Has = gib, []Copy{{3, gib / 2, nil}}
+		}, "g0 gets a replica on d: it has no replica, and b is lost"},
+		"named storage is too small": {"ab8", func(p *Pool, _ []*Rule) {
+			lose(p, 0, 1)
+			p.Guests[0].Named, p.Hosts[2].Named, p.Hosts[3].Named = Storage{"bulk": 2 * gib}, Storage{"bulk": gib}, Storage{"bulk": 2 * gib}
 		}, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Poor = Set{2: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"protection goes before rooms and distance": {"ab8 cd8", func(p *Pool, r []*Rule) {

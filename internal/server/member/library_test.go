@@ -168,12 +168,15 @@ func TestImageUploads(t *testing.T) {
 		t.Errorf("a deleted image: %v", err)
 	}
 
-	// A guest's disk can grow by more than is free.
+	// A guest's disk can grow by more than is free. Only the reserve blocks an upload.
 	big := spec()
 	big.Disks[0].SizeBytes = 8 << 40
 	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "big", Spec: big}); err != nil {
 		t.Fatal(err)
 	}
+	a.seesStorage("it is overcommitted", "a", pact.DefaultStorage, console.Storage.Overcommitted)
+	a.upload("thin.iso", iso)
+	a.restartWithReserve(math.MaxUint32)
 	if _, err := a.client.UploadImage(ctx, console.UploadImageRequest{Name: "y.iso", SizeBytes: size, DryRun: true}, nil); err == nil || !strings.Contains(err.Error(), "reserved for guests") {
 		t.Errorf("the space of a guest: %v", err)
 	}
