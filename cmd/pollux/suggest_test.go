@@ -59,7 +59,7 @@ func TestSuggestions(t *testing.T) {
 		"pollux why":                   "guest why ehr",
 		"pollux host maintenance":      "maintenance",
 		"pollux site takeover":         "site failover north",
-		"pollux guest hosts":           "move-disk ehr",
+		"pollux guest move-disk":       "move-disk ehr",
 		"pollux upgrade plan":          "update",
 		"--apart":                      "guest create g --anti-affinity h",
 		"--cdrom":                      "guest create g --iso x",

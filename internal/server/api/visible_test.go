@@ -184,8 +184,9 @@ var looks = map[string]any{
 	"GET /api/v1/holds":           console.Holds{},
 	"GET /api/v1/backup-policies": []console.BackupPolicyStatus{},
 
-	"GET /api/v1/images": []console.Image{},
-	"GET /api/v1/sites":  []console.Site{},
+	"GET /api/v1/images":  []console.Image{},
+	"GET /api/v1/storage": console.StorageList{},
+	"GET /api/v1/sites":   []console.Site{},
 
 	"GET /api/v1/members/{name}/support": console.Support{},
 

@@ -178,6 +178,7 @@ func (d *dryRuns) guests(a *machine, dir string) {
 	d.refuses("snapshot", "g", `"snapshot":"one"`)
 	d.refuses("revert", "g", `"snapshot":"one","confirm":"g"`)
 	d.once("delete-snapshot", "g", `"snapshot":"one"`)
+	d.refuses("move-disk", "off", `"disk":0,"storage":"missing"`)
 	d.once("DELETE /guests/{name}", "off", `"confirm":"off"`)
 }
 
