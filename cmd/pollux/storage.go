@@ -36,27 +36,29 @@ snapshots, restores and disk moves leave the RESERVE free for running guests.`,
 }
 
 func showStorage(w io.Writer, all console.StorageList) {
-	fmt.Fprintln(w, "HOST\tSTORAGE\tSIZE\tFREE\tRESERVE\tPROVISIONED\tDISKS\tSNAPSHOTS\tIMAGES\tOTHER\tPATH")
+	rows := [][]string{{"HOST", "STORAGE", "SIZE", "FREE", "RESERVE", "PROVISIONED", "DISKS", "SNAPSHOTS", "IMAGES", "OTHER", "PATH"}}
 	for _, s := range all {
-		fmt.Fprintf(w, "%s\t%s\t", s.Host, s.Name)
+		row := []string{s.Host, s.Name}
 		for _, n := range []uint64{s.TotalBytes, s.FreeBytes, s.ReserveBytes, s.ProvisionedBytes, s.DiskBytes, s.SnapshotBytes, s.ImageBytes, s.OtherBytes} {
-			if s.Problem != "" {
-				fmt.Fprint(w, "-\t")
-			} else {
-				fmt.Fprint(w, bytesText(n), "\t")
+			size := "-"
+			if s.Problem == "" {
+				size = bytesText(n)
 			}
+			row = append(row, size)
 		}
-		fmt.Fprintln(w, cmp.Or(s.Path, "-"))
+		rows = append(rows, append(row, cmp.Or(s.Path, "-")))
 	}
+	table(w, rows)
 }
 
 func showStorageByGuest(w io.Writer, all console.StorageList) {
-	fmt.Fprintln(w, "HOST\tSTORAGE\tGUEST\tPROVISIONED\tDISKS\tSNAPSHOTS")
+	rows := [][]string{{"HOST", "STORAGE", "GUEST", "PROVISIONED", "DISKS", "SNAPSHOTS"}}
 	for _, s := range all {
 		for _, g := range s.Guests {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Host, s.Name, g.Guest, bytesText(g.ProvisionedBytes), bytesText(g.DiskBytes), bytesText(g.SnapshotBytes))
+			rows = append(rows, []string{s.Host, s.Name, g.Guest, bytesText(g.ProvisionedBytes), bytesText(g.DiskBytes), bytesText(g.SnapshotBytes)})
 		}
 	}
+	table(w, rows)
 }
 
 func (p *program) guestMoveDiskCommand() *cobra.Command {
