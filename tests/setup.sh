@@ -23,7 +23,7 @@ emulator() {
 	need xz xz-utils
 	need ldd libc-bin
 	# The emulator of other processors is built from source.
-	case "${POLLUX_LAB_HOST:-amd}" in amd) ;; *)
+	case "${POLLUX_LAB_HOST:-amd}" in amd | kvm) ;; *)
 		need g++ g++
 		need make make
 		;;

@@ -50,6 +50,7 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 //
 // The CDs stay in their machines, which try them first.
 func TestAppliance(t *testing.T) {
+	needEmulation(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 	defer cancel()
 	s, public, deb := newSite(ctx, t)

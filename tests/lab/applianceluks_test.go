@@ -10,6 +10,7 @@ import (
 
 // A host with an encrypted state_dir is installed, boots unattended, gets another TPM, and is recovered over SSH.
 func TestApplianceEncrypted(t *testing.T) {
+	needEmulation(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 	defer cancel()
 	s, public, deb := newSite(ctx, t)

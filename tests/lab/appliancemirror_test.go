@@ -16,6 +16,7 @@ import (
 // A host with Secure Boot, an encrypted mirror and two bonds loses a cable, and then each of its original disks. Finally it is reinstalled
 // over the old array.
 func TestApplianceMirrorAndBond(t *testing.T) {
+	needEmulation(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 	defer cancel()
 	s, public, deb := newSite(ctx, t)

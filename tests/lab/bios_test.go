@@ -18,7 +18,7 @@ import (
 )
 
 // biosMenu paints the screen through the BIOS, and waits for a key.
-const biosMenu = `set color_normal=black/light-gray
+var biosMenu = `set color_normal=black/light-gray
 clear
 echo "Press Enter"
 read

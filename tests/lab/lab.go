@@ -320,5 +320,5 @@ func (l *Lab) Long(d time.Duration) time.Duration {
 
 // counted reports whether QEMU counts instructions for the hosts' clocks. Bochs has its own clock.
 func (l *Lab) counted() bool {
-	return !l.options.RealTime && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
+	return !l.options.RealTime && !parts.Nested() && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
 }

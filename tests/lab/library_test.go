@@ -31,7 +31,7 @@ func uploadedISO(ctx context.Context, t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const menu = "insmod efi_gop\nlinux /vmlinuz " + parts.GuestCmdline + parts.QuickBoot + "\ninitrd /initrd\nboot\n"
+	menu := "insmod efi_gop\nlinux /vmlinuz " + parts.GuestCmdline + parts.QuickBoot + "\ninitrd /initrd\nboot\n"
 	tree, iso := t.TempDir(), filepath.Join(t.TempDir(), "setup.iso")
 	image, err := os.ReadFile(kernel.Image)
 	if err := errors.Join(err, os.MkdirAll(tree+"/boot/grub", 0o700), os.WriteFile(tree+"/vmlinuz", image, 0o600),

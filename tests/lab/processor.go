@@ -23,10 +23,11 @@ const (
 	IceLake   Processor = "icelake"   // of 2019
 	TigerLake Processor = "tigerlake" // of 2020; Linux 6.1 hangs there in its start
 	Ryzen     Processor = "ryzen"     // AMD of 2017 with XSAVES, which QEMU's has not
+	KVM       Processor = "kvm"       // this machine's, by nested virtualization
 )
 
 // ProcessorVariable names the processor of hosts that have none of their own; without it they are AMD's.
-const ProcessorVariable = "POLLUX_LAB_HOST"
+const ProcessorVariable = parts.HostVariable
 
 // qemuModels are QEMU's.
 var qemuModels = map[Processor]string{AMD: "EPYC", Milan: "EPYC-Milan", Dhyana: "Dhyana"}
@@ -47,6 +48,9 @@ func (p Processor) orDefault() Processor {
 // Emulator fetches the emulator of hosts with a processor; "" is the one of hosts that have none of their own.
 func Emulator(ctx context.Context, p Processor) (emulator.Make, error) {
 	p = p.orDefault()
+	if p == KVM {
+		return parts.NestedQEMU()
+	}
 	if model, ok := qemuModels[p]; ok {
 		qemu, err := parts.Emulator(ctx)
 		qemu.Model = model
@@ -54,15 +58,15 @@ func Emulator(ctx context.Context, p Processor) (emulator.Make, error) {
 	}
 	b, ok := models[p]
 	if !ok {
-		return nil, fmt.Errorf("the lab has no hosts of the kind %q: there are amd, milan, dhyana, intel, icelake, tigerlake and ryzen", p)
+		return nil, fmt.Errorf("the lab has no hosts of the kind %q: there are kvm, amd, milan, dhyana, intel, icelake, tigerlake and ryzen", p)
 	}
 	var err error
 	b.Bochs, err = parts.FetchBochs(ctx)
 	return b, err
 }
 
-// quick says that QEMU emulates it.
-func (p Processor) quick() bool { return qemuModels[p.orDefault()] != "" }
+// quick says that QEMU runs it.
+func (p Processor) quick() bool { return qemuModels[p.orDefault()] != "" || p.orDefault() == KVM }
 
 // kernel is that of hosts on a network: Debian's kernel for clouds has no driver for the network cards that Bochs emulates.
 func (p Processor) kernel() string {

@@ -19,6 +19,7 @@ import (
 // with them at once, and each fault is named; and at last one has a processor of another maker.
 func TestQualifyAPair(t *testing.T) {
 	Need(t)
+	needEmulation(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a", Processor: AMD}, {Name: "b", Processor: Milan}}})

@@ -20,7 +20,7 @@ const PlainCmdline = "console=ttyS0 quiet panic=-1"
 
 // GuestCmdline is what one is best started with on AMD hosts of the lab. noxsave: QEMU's emulated SVM does not report a
 // guest's XSETBV to KVM, which then has a wrong idea of the guest's extended state; real CPUs do.
-const GuestCmdline = PlainCmdline + " noxsave"
+var GuestCmdline = PlainCmdline + NoXSAVE()
 
 // QuickBoot, added to a guest's command line, turns off kernel features that are expensive to emulate.
 const QuickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"

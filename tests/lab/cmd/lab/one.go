@@ -40,7 +40,7 @@ func runDemo(ctx context.Context, args []string) error {
 var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
 // countedClock tells people what they are in for.
-const countedClock = "lab: it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
+const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
 
 // runBench runs `pollux bench`, by a clock that means something.
 func runBench(ctx context.Context, args []string) error {

@@ -18,12 +18,12 @@ apt-get -q -y install linux-image-amd64 grub2-common grub-pc-bin
 : >/etc/initramfs-tools/modules
 
 sed -i 's/^Type=ether/Name=ens192/' /etc/systemd/network/lab.network
-cat >/etc/default/grub <<'END'
+cat >/etc/default/grub <<END
 GRUB_TIMEOUT=0
 GRUB_TERMINAL=serial
 GRUB_SERIAL_COMMAND="serial --unit=0 --speed=115200"
 GRUB_DISABLE_RECOVERY=true
-GRUB_CMDLINE_LINUX="console=ttyS0 quiet panic=-1 nowatchdog noxsave mitigations=off cryptomgr.notests"
+GRUB_CMDLINE_LINUX="console=ttyS0 quiet panic=-1 nowatchdog$NOXSAVE mitigations=off cryptomgr.notests"
 END
 
 # Process 1 of the boot under QEMU that completes the installation.
