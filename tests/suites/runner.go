@@ -83,7 +83,7 @@ func (r *runner) run(ctx context.Context) error {
 	err = errors.Join(r.execute(ctx, slices.Clone(tasks)), context.Cause(ctx))
 	r.summarize(tasks, time.Since(began))
 	if r.mode != modeCI {
-		err = errors.Join(err, r.history.save(r.list.jobs))
+		err = errors.Join(err, r.history.save(r.list.jobs), r.list.updateClaims(r.history.passes))
 	}
 	switch {
 	case err != nil:
