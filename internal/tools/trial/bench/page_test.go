@@ -138,8 +138,5 @@ func cell(r Row) string {
 	if r.Ratio != nil {
 		s += fmt.Sprintf(" (%s of %s)", plot.Number(*r.Ratio), plot.Number(*r.Baseline))
 	}
-	if r.Reached != nil && !*r.Reached {
-		s += " †"
-	}
 	return s
 }
