@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// The folders of the control plane stand in a table of ARCHITECTURE.md. Each knows only of those above it, and the table has every package.
+// The folders of the control plane stand in a table of DEVELOPING.md. Each knows only of those above it, and the table has every package.
 func TestFoldersOfTheClusterAreInOrder(t *testing.T) {
-	page, err := os.ReadFile("../../ARCHITECTURE.md")
+	page, err := os.ReadFile("../../DEVELOPING.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,17 +39,17 @@ func TestFoldersOfTheClusterAreInOrder(t *testing.T) {
 		}
 		there[name] = true
 		if strings.Count(name, "/") < 2 && !listed[name] && !strings.HasSuffix(name, "test") { // doubles for tests need no place
-			t.Errorf("cluster/%s is not in the table of ARCHITECTURE.md", name)
+			t.Errorf("cluster/%s is not in the table of DEVELOPING.md", name)
 		}
 		for _, other := range p.Imports {
 			if other, ok := strings.CutPrefix(other, module+"cluster/"); ok && slices.Index(order, folder(other)) > slices.Index(order, folder(name)) {
-				t.Errorf("cluster/%s imports cluster/%s, whose folder stands below its own in ARCHITECTURE.md", name, other)
+				t.Errorf("cluster/%s imports cluster/%s, whose folder stands below its own in DEVELOPING.md", name, other)
 			}
 		}
 	}
 	for name := range listed {
 		if !there[name] {
-			t.Errorf("ARCHITECTURE.md has cluster/%s, which is not there", name)
+			t.Errorf("DEVELOPING.md has cluster/%s, which is not there", name)
 		}
 	}
 }

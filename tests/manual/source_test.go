@@ -20,7 +20,14 @@ func TestTheMapIsTheSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong, places, functions := lostPlaces(string(b), func(path string) (string, bool) {
+	if words := len(strings.Fields(string(b))); words > 3000 {
+		t.Errorf("ARCHITECTURE.md has %d words, and may have 3,000: move details to DEVELOPING.md", words)
+	}
+	guide, err := os.ReadFile(filepath.Join(root, "DEVELOPING.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrong, places, functions := lostPlaces(string(b)+string(guide), func(path string) (string, bool) {
 		found, err := filepath.Glob(filepath.Join(root, path))
 		if err != nil || len(found) == 0 {
 			return "", false
@@ -29,7 +36,7 @@ func TestTheMapIsTheSource(t *testing.T) {
 		return string(text), true
 	})
 	for _, w := range wrong {
-		t.Errorf("ARCHITECTURE.md: %s", w)
+		t.Errorf("ARCHITECTURE.md or DEVELOPING.md: %s", w)
 	}
 	if places < 100 || functions < 50 {
 		t.Errorf("only %d places and %d functions were found", places, functions)
