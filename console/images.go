@@ -65,6 +65,7 @@ type ImportImageRequest struct {
 	Guest   string `json:"guest"`
 	Replica string `json:"replica,omitempty"` // empty: the guest is never protected
 	images.ImportOptions
+	Describe bool   `json:"describe,omitempty"`
 	Start    bool   `json:"start,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`

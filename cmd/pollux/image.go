@@ -26,10 +26,13 @@ func (p *program) imageUploadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "upload FILE", Short: "Upload an image to the library", Args: cobra.ExactArgs(1),
 		Long: `Streams FILE to this host, or to the host named by --api. An ISO image can have up to 32 GiB, an OVA or a disk image 4 TiB.
-The upload is refused if it would take disk space that guests need. An interrupted upload leaves nothing behind.`,
+The upload is refused if it would take disk space that is reserved for guests. An interrupted upload leaves nothing behind.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name, r.Operator = cmp.Or(r.Name, filepath.Base(args[0])), operator()
 			image, err := p.uploadImage(cmd, args[0], r)
+			if err == nil {
+				p.warnOfThinDisks(cmd, image.Hosts)
+			}
 			return p.respond(cmd, image, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
 				fmt.Fprintf(w, "image %s uploaded, %s\n", plain.Text(image.Name), bytesText(uint64(image.SizeBytes)))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
 )
@@ -36,6 +38,7 @@ type importer struct {
 	bridges map[string]string
 	macs    map[string]string
 	images  map[string]string
+	storage []string
 	kernel  string
 	// firmware replaces that of the description.
 	firmware string
@@ -91,6 +94,7 @@ and needs neither a daemon nor KVM.`,
 	f.StringToStringVar(&o.bridges, "bridge", nil, "map a source network to a bridge: NETWORK=BRIDGE[/VLAN], where NETWORK can also be NETWORK/PORTGROUP, NETWORK/VLAN or a NIC number (default: the bridge of the same name)")
 	f.StringToStringVar(&o.macs, "mac", nil, "set a NIC's MAC address: NUMBER=ADDRESS")
 	f.StringToStringVar(&o.images, "image", nil, "set a disk's image file: DISK=FILE, using the disk's name in the description")
+	f.StringSliceVar(&o.storage, "storage", nil, "storage for all disks, or for one: [DISK=]STORAGE (default: the state directory)")
 	f.StringVar(&o.machine.Machine, "machine", "", "VM to import if the description contains several")
 	f.StringVar(&o.machine.Configuration, "configuration", "", "deployment configuration if the OVF offers several (default: the OVF's)")
 	f.StringVar(&o.kernel, "kernel", "", "boot this kernel with the description's initrd and command line, for disks without a boot loader")
@@ -146,6 +150,9 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 	if ext := filepath.Ext(path); strings.EqualFold(ext, ".ovf") {
 		move.manifest = strings.TrimSuffix(path, ext) + ".mf"
 	}
+	if err := move.chooseStorage(o.storage); err != nil {
+		return err
+	}
 	// All that can be refused is, before anything is read.
 	g, err := o.check(cmd, c, name, move)
 	if err != nil {
@@ -162,18 +169,7 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		move.show(cmd.OutOrStdout(), name)
 	}
 	shown := move.notes()
-	made, err := importDisks(ctx, cmd.ErrOrStderr(), o.host.GuestDir(name), move, func() error {
-		return stillPossible(ctx, c, console.CreateRequest{Name: name, Spec: move.spec, DryRun: true})
-	})
-	if err == nil {
-		g, err = c.Create(ctx, console.CreateRequest{Name: name, Spec: move.spec, Start: o.start, UnprotectedMaxSeconds: int64(o.settings.objective), Operator: operator()})
-	}
-	if err != nil && exitCode(err) != exitUnknown {
-		// Where nobody knows whether the guest was made, its disks stay.
-		for _, path := range made {
-			err = errors.Join(err, os.Remove(path))
-		}
-	}
+	g, err = o.create(ctx, cmd.ErrOrStderr(), c, name, move)
 	if err != nil {
 		return err
 	}
@@ -182,6 +178,29 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		move.showNotes(w, slices.DeleteFunc(move.notes(), func(l domain.Left) bool { return slices.Contains(shown, l) }))
 		fmt.Fprintln(w, describeGuest(g))
 	})
+}
+
+// create converts the disks and creates the guest.
+func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Client, name string, move *move) (g *console.Guest, err error) {
+	if err := move.setFolders(o.host, name); err != nil {
+		return nil, err
+	}
+	made, err := importDisks(ctx, stderr, o.host.GuestDir(name), move, func() error {
+		return stillPossible(ctx, c, console.CreateRequest{Name: name, Spec: move.spec, DryRun: true})
+	})
+	if err == nil {
+		err = adoptDisks(o.host.GuestDir(name), made)
+	}
+	if err == nil {
+		g, err = c.Create(ctx, console.CreateRequest{Name: name, Spec: move.spec, Start: o.start, UnprotectedMaxSeconds: int64(o.settings.objective), Operator: operator()})
+	}
+	if err != nil && exitCode(err) != exitUnknown {
+		// Where nobody knows whether the guest was made, its disks stay.
+		for _, path := range made {
+			err = errors.Join(err, volume.Remove(path))
+		}
+	}
+	return g, err
 }
 
 // configure reads the host's configuration. A dry run does without, where nobody has named one.
@@ -312,8 +331,8 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 			folder = cmp.Or(m.folders[i], dir)
 		}
 		target := filepath.Join(folder, fmt.Sprintf("disk%d.raw", i))
-		if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s already exists, possibly from an earlier guest of this name: move it away", target)
+		if err := checkAbsent(target); err != nil {
+			return nil, err
 		}
 		images[i] = diskimage.Several{Image: from.source, Path: target, Options: diskimage.Options{Format: from.format, Member: from.member, Manifest: m.manifest}}
 		if m.progress != nil {
@@ -362,7 +381,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 	}
 	if err != nil {
 		if slices.ContainsFunc(ready, (*diskimage.Prepared).Stays) {
-			err = fmt.Errorf("%w. Disks already imported remain in %s: run the same command to resume", err, dir)
+			err = fmt.Errorf("%w. Disks already imported remain in %s: run the same command to resume", err, strings.Join(slices.Sorted(maps.Keys(byFolder)), " and "))
 		}
 		return nil, err
 	}

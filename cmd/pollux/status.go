@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
@@ -275,7 +277,9 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	fmt.Fprintf(w, "  %d vCPUs, %s memory, %d disks, %d NICs, %s\n",
 		g.Spec.CPUs, bytesText(g.Spec.MemoryBytes), len(g.Spec.Disks), len(g.Spec.Nets), from)
 	for i, d := range g.Spec.Disks {
-		if d.Bus != "" {
+		if d.OnNamedStorage() {
+			fmt.Fprintf(w, "  disk %d: %s on %s, storage %s\n", i, bytesText(d.SizeBytes), plain.Text(string(cmp.Or(d.Bus, pact.BusVirtio))), plain.Text(d.Storage))
+		} else if d.Bus != "" {
 			fmt.Fprintf(w, "  disk %d: %s on %s\n", i, bytesText(d.SizeBytes), plain.Text(string(d.Bus)))
 		}
 	}

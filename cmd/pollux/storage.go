@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -98,4 +100,14 @@ Each host of the guest copies its own file, and deletes the old one once all hav
 	}
 	wait.flags(cmd, &r.DryRun)
 	return p.withOutput(cmd)
+}
+
+// warnOfThinDisks reports those of hosts whose state directory is overcommitted.
+func (p *program) warnOfThinDisks(cmd *cobra.Command, hosts []string) {
+	all, _ := p.client().Storage(cmd.Context()) // an older daemon lacks the route
+	for _, s := range all {
+		if s.Name == pact.DefaultStorage && s.Overcommitted() && slices.Contains(hosts, s.Host) {
+			warn(cmd, s.Warnings())
+		}
+	}
 }

@@ -31,7 +31,7 @@ var ImportImage = declare(Declaration{
 	if err != nil {
 		return nil, err
 	}
-	if q.Guest == "" {
+	if q.Describe {
 		out.ImportPlan = *plan
 		return nil, nil
 	}
@@ -68,7 +68,10 @@ func (c *call) importHosts(q *console.ImportImageRequest) []string {
 
 // checkImport refuses what it can before the image is read. It gives a spec without hosts the default ones.
 func (c *call) checkImport(q *console.ImportImageRequest) error {
-	if err := names.Guest(q.Guest); err != nil && (q.Guest != "" || !q.DryRun) {
+	if q.Describe && (q.Guest != "" || !q.DryRun) {
+		return console.Errorf(console.CodeInvalid, "describe needs dry_run, and no guest")
+	}
+	if err := names.Guest(q.Guest); err != nil && !q.Describe {
 		return invalid(refusal.At("guest", err))
 	}
 	if len(q.Networks) > pact.MaxNets {

@@ -55,7 +55,7 @@ func (e *importEditor) sourceNetwork(nic int) string {
 }
 
 func describeImage(v *visit, o images.ImportOptions) (source images.ImportPlan, err error) {
-	err = v.run(api.ImportImage.Request(v.PathValue("name"), console.ImportImageRequest{ImportOptions: o, DryRun: true}), &source)
+	err = v.run(api.ImportImage.Request(v.PathValue("name"), console.ImportImageRequest{ImportOptions: o, Describe: true, DryRun: true}), &source)
 	return source, inFormTerms(err)
 }
 

@@ -9,7 +9,7 @@
         cmdline: db_password=hunter2
         memory: 2048k
         cpus: 2
-        disks: [{size: 1MiB, serial: first}, {size: 4096B, bus: virtio}]
+        disks: [{size: 1MiB, serial: first}, {size: 4096B, bus: virtio, storage: default}]
         networks: [{bridge: lan, mac: 52-54-00-AB-CD-EF}, {bridge: lan, model: e1000}]
         cdrom: none
         clock: utc

@@ -8,7 +8,7 @@ from .api import Error
 UNITS = "KMGT"
 # What a guest keeps for life, also of its disks and cards.
 FIXED = ("kernel", "initrd", "cmdline", "firmware")
-FIXED_OF = dict(disks=("serial",), networks=("mac", "mtu"))
+FIXED_OF = dict(disks=("serial", "storage"), networks=("mac", "mtu"))
 NEW = dict(
     hosts=[], kernel="", initrd="", cmdline="", firmware="", memory="256M", cpus=1, cpu="pair", os="linux", disks=[], networks=[], cdrom=None,
     clock="utc", screen=False, secure_boot=False, tpm=False, on_panic="restart", on_poweroff="stop", restart_delay=0, stop_timeout=0, start_after=[], unprotected_max=0,
@@ -78,7 +78,7 @@ def settings_of(guest):
         hosts=[] if "pool" in guest else spec["hosts"],  # those that the cluster has chosen may change any time: who names some fixes them
         memory=to_size(will["memory_bytes"]), cpus=will["cpus"],
         cpu=cpu.get("policy") or "pair", os="windows" if cpu.get("hyperv") else "linux",
-        disks=[dict(size=to_size(d["size_bytes"]), bus=d.get("bus") or "virtio", serial=d.get("serial", "")) for d in disks],
+        disks=[dict(size=to_size(d["size_bytes"]), bus=d.get("bus") or "virtio", serial=d.get("serial", ""), storage=d.get("storage") or "default") for d in disks],
         networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0), mac=n["mac"].lower(), mtu=n.get("mtu", 1500), model=n.get("model") or "virtio") for n in cards],
         cdrom=drive.get("medium", "none") if drive.get("drive") else None,
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
@@ -108,7 +108,8 @@ def merged(has, wanted):
 
 
 def disk_spec(disk):
-    return given(dict(size_bytes=to_bytes(disk["size"]), serial=disk.get("serial"), bus=None if disk.get("bus") == "virtio" else disk.get("bus")))
+    storage = None if disk.get("storage") == "default" else disk.get("storage")
+    return given(dict(size_bytes=to_bytes(disk["size"]), storage=storage, serial=disk.get("serial"), bus=None if disk.get("bus") == "virtio" else disk.get("bus")))
 
 
 def card_spec(card):

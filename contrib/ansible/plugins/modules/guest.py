@@ -35,6 +35,7 @@ options:
     suboptions:
       size: {description: Like C(40G). A disk can only grow., type: str, required: true}
       bus: {description: What it is to the guest., type: str, choices: [virtio, sata, nvme]}
+      storage: {description: The name of its storage. Change it with C(pollux guest move-disk)., type: str}
       serial: {description: The serial number that the guest reads. It can't be changed., type: str}
   networks:
     description: Its NICs, in order.
@@ -180,7 +181,7 @@ def main():
         force=dict(switch, default=False), clone=text, hosts=names,
         firmware=dict(text, choices=["uefi", "bios"]), kernel=text, initrd=text, cmdline=dict(text, no_log=True),
         memory=text, cpus=number, cpu=text, os=dict(text, choices=["linux", "windows"]),
-        disks=dict(type="list", elements="dict", options=dict(size=dict(text, required=True), bus=dict(text, choices=["virtio", "sata", "nvme"]), serial=text)),
+        disks=dict(type="list", elements="dict", options=dict(size=dict(text, required=True), bus=dict(text, choices=["virtio", "sata", "nvme"]), serial=text, storage=text)),
         networks=dict(type="list", elements="dict", options=dict(bridge=dict(text, required=True), vlan=number, model=dict(text, choices=["virtio", "e1000"]), mac=text, mtu=number)),
         cdrom=text, clock=dict(text, choices=["utc", "localtime"]), screen=switch, secure_boot=switch, tpm=switch,
         on_panic=dict(text, choices=["restart", "stop", "keep"]), stop_timeout=number, start_after=names, unprotected_max=number, tags=names, note=text,
