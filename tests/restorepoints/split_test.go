@@ -132,7 +132,11 @@ func (r *run) openingSplit() {
 	if r.succeedsWhenFull(snapshot) {
 		r.t.Fatal("a snapshot has used the reserve")
 	}
-	if got := r.succeedsWhenFull(revert) || r.succeedsWhenFull(revert); got != r.storage.reflinks("b") {
+	got := r.succeedsWhenFull(revert)
+	if !got { // any one operation may fail
+		got = r.succeedsWhenFull(revert)
+	}
+	if got != r.storage.reflinks("b") {
 		r.t.Fatalf("a revert on full %s succeeds: %t", r.storage, got)
 	}
 	r.insist(moveDisk)

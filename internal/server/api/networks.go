@@ -28,7 +28,7 @@ func networksOf(p *picture.Picture) []console.Network {
 		for _, nic := range g.Spec.Nets {
 			name := nic.Network()
 			if guests[name] == nil {
-				all = append(all, console.Network{Name: name, Bridge: nic.Bridge, VLAN: int(nic.VLAN)})
+				all = append(all, console.Network{Name: name, Bridge: nic.Bridge, VLAN: nic.VLAN})
 			}
 			guests[name], hosts[name] = append(guests[name], g.Guest), append(hosts[name], g.Spec.Hosts...)
 		}

@@ -40,13 +40,14 @@ func pictured(t *testing.T) (all [][2]string) {
 		"/hosts/{name}/do/{order}", "/hosts/"+north+"/do/remove", "/hosts/{name}", "/hosts/"+north, "/receivers/{name}", "/receivers/night-shift", "{kind}", "webhook",
 		"/users/{name}", "/users/benjamin.mueller", "{page}", "console", "/several", "/several?order=stop&guest=reports&guest="+picturedGuest)
 	named := strings.NewReplacer("/{$}", "overview", "s/{name}", "", "/{order}", "", "/{kind}", "", "/{page}", "", "/", "-")
-	for _, found := range regexp.MustCompile(`\{path: "([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
+	for _, found := range regexp.MustCompile(`\{path: "([^"]+)",`).FindAllStringSubmatch(string(source), -1) {
 		if path := filled.Replace(found[1]); !strings.Contains(path, "{") { // this cluster has no other site
 			all = append(all, [2]string{strings.TrimPrefix(named.Replace(found[1]), "-"), path})
 		}
 	}
 	return append(all, [][2]string{
 		{"guest-open", "/guests/" + picturedGuest}, {"guest-failing", "/guests/lab-gateway"}, {"guest-stopped", "/guests/reports"},
+		{"guest-editor", "/guests/" + picturedGuest + "/do/hardware"}, {"guest-backup-plan", "/guests/" + picturedGuest + "/do/backup-plan"},
 		{"guest-setting", "/guests/" + picturedGuest + "/do/objective"}, {"witness", "/hosts/witness"}, {"search-ehr", "/search?q=ehr"}, {"search-memory", "/search?q=memory"},
 	}...)
 }

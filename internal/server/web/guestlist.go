@@ -102,7 +102,8 @@ func (v *visit) addUsage(rows []row) {
 		}
 	}
 	for i := range rows {
-		r, known := &rows[i], false
+		r := &rows[i]
+		var known bool
 		if r.CPU, known = cpu[r.Name]; !known {
 			r.CPU = -1
 		}
