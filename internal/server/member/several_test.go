@@ -56,7 +56,7 @@ func TestSeveralGuests(t *testing.T) {
 	a.task("switch over db from a to b", activity.Done, func(t console.Task) bool { return t.By == "user:otto" })
 
 	gives(console.SeveralRequest{Order: "stop", Tag: "none"}, "no guest has the tag none")
-	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests are protect, reset, resume, start, stop")
+	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests are protect, reboot, reset, resume, start, stop")
 	gives(console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"app"}}, ", confirm with their names: app, db")
 
 	// The database waits for its application to end. Somebody at another member stops the order meanwhile.
