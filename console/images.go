@@ -60,7 +60,7 @@ func (c *Client) DeleteImage(ctx context.Context, name string, r DeleteImageRequ
 }
 
 // ImportImageRequest creates a guest from an OVA or a disk image. The host that has the image takes the request, and first runs the guest.
-// A dry run without a Guest only describes the source VM, with all its NICs.
+// A dry run with Describe and without a Guest only describes the source VM, with all its NICs.
 type ImportImageRequest struct {
 	Guest   string `json:"guest"`
 	Replica string `json:"replica,omitempty"` // empty: the guest is never protected

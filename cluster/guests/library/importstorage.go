@@ -21,7 +21,6 @@ const workLinkSuffix = ".work"
 
 // UseStorage puts the image's disks on the storage of a guest's first disks. It follows Plan.
 func (m *Import) UseStorage(guestDisks []pact.DiskSpec) error {
-	m.roots = make([]string, len(m.disks))
 	for i, d := range guestDisks[:len(m.disks)] {
 		var err error
 		if !d.OnNamedStorage() {

@@ -196,8 +196,8 @@ func (d *Desk) recoverVolumes() {
 		roots = append(roots, filepath.Clean(dir))
 	}
 	var err error
-	for _, e := range d.shelf.All() {
-		if roots != nil {
+	if roots != nil {
+		for _, e := range d.shelf.All() {
 			err = errors.Join(err, volume.Relocate(e.Dir, roots))
 		}
 	}

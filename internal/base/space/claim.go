@@ -111,7 +111,7 @@ func (c *Claim) TakeIf(bytes uint64, check func(Budget) error) error {
 			return nil
 		}
 		c.Set(0)
-		time.Sleep(rand.N(10 * time.Millisecond))
+		time.Sleep(rand.N(10 * time.Millisecond)) // random, so that the jobs do not collide again
 	}
 }
 

@@ -13,21 +13,15 @@ func TestStorageIsMountedLateAtAnotherPath(t *testing.T) {
 	t.Parallel()
 	s, before, after := newLoneSite(t, "a"), t.TempDir(), t.TempDir()+"/bulk"
 	ctx := t.Context()
-	restart := func(dir string) {
-		s.stop()
-		s.cfg.Storage = map[string]string{"bulk": dir}
-		s.start()
-		s.catchesUp()
-	}
 	s.ok(nil, os.WriteFile(filepath.Join(before, volume.Marker), nil, 0o600))
-	restart(before)
+	s.restartWithBulk(before)
 	guest := spec()
 	guest.Hosts, guest.Disks[0].Storage = []string{"a"}, "bulk"
 	s.ok(s.client.Create(ctx, console.CreateRequest{Name: "g", Spec: guest}))
 	s.does(s.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "one"}))
 
 	s.ok(nil, os.Rename(before, after+".away"))
-	restart(after)
+	s.restartWithBulk(after)
 	s.eventually("the storage is missed", func() bool {
 		all, _ := s.client.Storage(ctx)
 		return len(all) == 2 && all[1].Problem != ""

@@ -224,9 +224,9 @@ func (e *guestEditor) view(v *visit) (*view, error) {
 
 // NICRow is the key of a NIC's row in the editor; empty if its removal is pending.
 func (b *guestBody) NICRow(n int) string {
-	rows, w := nicRows.rows(specValues(b.Assignment.Numbered())), b.Assignment.Waiting
-	if n >= len(rows) || slices.Contains(w.RemoveCards, n) || slices.Contains(w.DropCards, n) {
+	nics, w := b.Assignment.Numbered().Nets, b.Assignment.Waiting
+	if n >= len(nics) || slices.Contains(w.RemoveCards, n) || slices.Contains(w.DropCards, n) {
 		return ""
 	}
-	return rowKey(nicRows, n, rows[n])
+	return rowKey(nicRows, n, deviceRow{nicRows.id: nics[n].MAC})
 }
