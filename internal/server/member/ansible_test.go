@@ -103,11 +103,18 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 		return protectedBy("a", "b")(g) && g.Backups.Plan.Keep == 3 && g.Backups.Plan.KeepYearly == 10
 	})
 
+	// The removal of the first NIC waits for a stop. The playbook lists only the other one.
+	_, err = b.client.SetHardware(t.Context(), "g", console.SetHardwareRequest{Hardware: pact.Hardware{RemoveCards: []int{0}}})
+	must(err)
 	if diff := thrice("changes.yml", 4); !strings.Contains(diff, `-    "memory": "1M",`) || !strings.Contains(diff, `+    "memory": "2M",`) {
 		t.Errorf("check mode does not show the memory:\n%s", diff)
 	}
 	is("g", func(g *console.Guest) bool {
 		return g.Primary == "b" && g.Spec.MemoryBytes == 1<<20 && g.Assignment.Waiting.MemoryBytes == 2<<20 && g.Spec.OnPanic == pact.PanicKeep && len(g.Spec.StartAfter) == 1
+	})
+	is("g", func(g *console.Guest) bool {
+		next := g.Assignment.Next().Nets
+		return g.Spec.Nets[0].Bridge == "lan" && len(next) == 1 && next[0].Bridge == "dmz" && next[0].Model == pact.NICE1000
 	})
 	is("copy", func(g *console.Guest) bool {
 		s := g.Spec

@@ -3,7 +3,7 @@
   gather_facts: false
   tasks:
     - name: What has to wait for a stop does not stop the guest, and is ordered once
-      pollux.cluster.guest: {name: g, state: started, memory: 2M, on_panic: keep, start_after: [template]}
+      pollux.cluster.guest: {name: g, state: started, memory: 2M, on_panic: keep, start_after: [template], networks: [{bridge: dmz, model: e1000}]}
     - name: A copy with other devices
       pollux.cluster.guest:
         {name: copy, clone: template, hosts: [b, a], cpus: 1, disks: [{size: 2M}, {size: 4K}, {size: 8K}], networks: [{bridge: dmz, vlan: 20, model: e1000}], unprotected_max: 600}

@@ -20,6 +20,6 @@
         note: |
           Ask {% raw %}{{ 6 * 7 }}{% endraw %} first.
     - name: A guest that runs
-      pollux.cluster.guest: {name: g, state: protected, kernel: "builtin:ledger", memory: 1M, disks: [{size: 4K}]}
+      pollux.cluster.guest: {name: g, state: protected, kernel: "builtin:ledger", memory: 1M, disks: [{size: 4K}], networks: [{bridge: lan}, {bridge: dmz}]}
     - name: Its backups
       pollux.cluster.backup_plan: {guest: g, directory: "{{ backups }}", schedule: "{{ schedule }}", keep: 3, keep_yearly: 10, keep_daily: 0, allow_deletion: true}

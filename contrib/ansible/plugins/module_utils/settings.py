@@ -1,5 +1,6 @@
 """Translates between a guest as a playbook has it and as the API does, and finds the orders that lead from one to the other. No I/O."""
 
+import itertools
 import re
 import secrets
 
@@ -72,6 +73,7 @@ def settings_of(guest):
     cards = devices("nets", "cards")
     for change in waits.get("nics", []):
         cards[change["card"]].update(change)
+    cards = [card for number, card in enumerate(cards) if number not in waits.get("drop_cards", [])]
     cpu, drive, will = spec.get("cpu", {}), spec.get("cdrom", {}), dict(spec, **waits)
     return dict(
         {key: spec.get(key, "") for key in FIXED},
@@ -148,12 +150,14 @@ def hardware(guest, has, after):
     if any(after[key] != has[key] for key in ("secure_boot", "tpm")):
         trust = guest["assignment"].get("waiting", {}).get("trust", guest["spec"].get("trust", {}))
         h["trust"] = dict(trust, secure_boot=after["secure_boot"], tpm=after["tpm"])
-    disks, cards = list(zip(has["disks"], after["disks"])), list(zip(has["networks"], after["networks"]))
+    dropped = guest["assignment"].get("waiting", {}).get("drop_cards", [])  # all NICs keep their numbers until the guest stops
+    numbers = (i for i in itertools.count() if i not in dropped)
+    disks, cards = list(zip(has["disks"], after["disks"])), list(zip(numbers, has["networks"], after["networks"]))
     lists = dict(
         disk_bytes=[to_bytes(n["size"]) if n["size"] != o["size"] else 0 for o, n in disks],
         disk_buses=[n["bus"] if n["bus"] != o["bus"] else "" for o, n in disks],
-        cards=[dict(card=i, **changed) for i, (o, n) in enumerate(cards) if (changed := {k: n[k] for k in ("bridge", "vlan") if n[k] != o[k]})],
-        nics=[dict(card=i, model=n["model"]) for i, (o, n) in enumerate(cards) if n["model"] != o["model"]],
+        cards=[dict(card=i, **changed) for i, o, n in cards if (changed := {k: n[k] for k in ("bridge", "vlan") if n[k] != o[k]})],
+        nics=[dict(card=i, model=n["model"]) for i, o, n in cards if n["model"] != o["model"]],
         add_disks=[disk_spec(d) for d in after["disks"][len(disks):]],
         add_cards=[card_spec(n) for n in after["networks"][len(cards):]],
     )
