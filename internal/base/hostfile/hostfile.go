@@ -131,7 +131,8 @@ func (r Rules) ofPollux(at location) bool {
 		return false
 	}
 	part, deeper := at.below(r.State)
-	return !deeper || slices.Contains([]string{"pki", "keys", "guests", "deleted", "restores", "snapshots", "sealed"}, part) || strings.HasPrefix(part, "raft")
+	return !deeper || slices.Contains([]string{"pki", "keys", "guests", "deleted", "restores", "snapshots", "sealed"}, part) ||
+		strings.HasPrefix(part, "raft") || strings.HasPrefix(part, "former-") || strings.HasPrefix(part, "pki.")
 }
 
 // Targets say where a guest's memory may be written to.

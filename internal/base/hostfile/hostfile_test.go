@@ -50,7 +50,8 @@ func TestWhatGuestsBootFrom(t *testing.T) {
 		"images/vmlinuz", "images/deep/initrd", "images/out -> /secret/key", "images/up -> ../secret/key", "images/within -> /images/vmlinuz", "images/chain -> /images/out",
 		"secret/key", "private/notes", "other -> /images", "images-too/vmlinuz",
 		"state/pki/ca.key", "state/keys/1.key", "state/events.jsonl", "state/raft/raft.db", "state/raft.reverted-1/raft.db", "state/guests/db/disk0.raw", "state/guests/db/vmlinuz", "state/guests/web/disk0.raw",
-		"state/guests/db/planted -> /state/pki/ca.key", "state/deleted/old-7/disk0.raw", "state/kernels/vmlinuz", "run/certificates/host.key", "fence.secrets")
+		"state/guests/db/planted -> /state/pki/ca.key", "state/deleted/old-7/disk0.raw", "state/former-1/pki/ca.key", "state/pki.joining/host.key",
+		"state/kernels/vmlinuz", "run/certificates/host.key", "fence.secrets")
 	if err := errors.Join(os.Chmod(at("secret/key"), 0o600), os.Chmod(at("private"), 0o700), os.Chmod(at("state"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
@@ -85,6 +86,8 @@ func TestWhatGuestsBootFrom(t *testing.T) {
 		"state/raft/raft.db":               0,
 		"state/raft.reverted-1/raft.db":    0,
 		"state/deleted/old-7/disk0.raw":    0,
+		"state/former-1/pki/ca.key":        0,
+		"state/pki.joining/host.key":       0,
 		"run/certificates/host.key":        0,
 		"fence.secrets":                    0,
 	} {
