@@ -2,8 +2,10 @@ package selfcheck
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/pollux-ha/pollux/cluster/config"
@@ -18,6 +20,7 @@ import (
 func strangersIn(cfg *config.Config) map[string]string {
 	found := map[string]string{}
 	places := []string{cfg.StateDir, cfg.PKIDir(), cfg.KeysDir(), cfg.GuestsDir(), cfg.RunDir, cfg.ProcessDir()}
+	places = slices.AppendSeq(places, maps.Values(cfg.Storage))
 	for _, part := range cfg.Fencing.Parts() {
 		places = append(places, part.Agent, filepath.Dir(part.Agent))
 	}

@@ -31,4 +31,9 @@ func TestStrangersInTheDaemonsDirectories(t *testing.T) {
 	if len(found) != 3 || found[agent] == "" || !strings.Contains(found[cfg.RunDir], "chmod o-w") || !strings.Contains(found[cfg.PKIDir()], "user 12345") {
 		t.Errorf("%q", found)
 	}
+	storage := t.TempDir()
+	cfg.Storage = map[string]string{"fast": storage}
+	if err := os.Chmod(storage, 0o777); err != nil || strangersIn(&cfg)[storage] == "" {
+		t.Errorf("world-writable storage is not reported (%v)", err)
+	}
 }

@@ -78,6 +78,15 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *re
 			return s.disk(ctx, dir.path, dir.what).Checks(), nil
 		})
 	}
+	for _, name := range cfg.StorageNames()[1:] { // without the default
+		look("disk", facts.AreaDisks, diskTime, func(ctx context.Context) ([]report.Check, error) {
+			dir, err := cfg.StorageDir(name)
+			if err != nil {
+				return nil, err
+			}
+			return s.disk(ctx, dir, "storage "+name).Checks(), nil
+		})
+	}
 	look("network", facts.AreaNetwork, lookTime, func(context.Context) ([]report.Check, error) {
 		a, err := addresses()
 		if err != nil {

@@ -1,11 +1,16 @@
 package host
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/facts"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/steps"
@@ -28,6 +33,23 @@ func TestAWitnessRunsNoGuests(t *testing.T) {
 	for _, id := range []string{"machine.witness", "memory.ecc", "clock.time", "clock.synchronized", "disk.flush", "disk.room", "limits.files"} {
 		if !slices.Contains(ids, id) {
 			t.Errorf("%s is not looked at: %v", id, ids)
+		}
+	}
+}
+
+func TestNamedStorageIsChecked(t *testing.T) {
+	mounted, missing := t.TempDir(), t.TempDir()
+	if err := os.WriteFile(filepath.Join(mounted, volume.Marker), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg := config.Config{Name: "a", StateDir: t.TempDir(), Storage: map[string]string{"fast": mounted, "archive": missing}}.WithDefaults()
+	r := report.New("1", "alice", time.Now())
+	if err := Qualify(t.Context(), Options{Config: &cfg}, steps.New(r, nil), r); err != nil {
+		t.Fatal(err)
+	}
+	for id, text := range map[string]string{"disk.flush": mounted, "disk.encryption": mounted, "disk": missing + " is not mounted"} {
+		if !slices.ContainsFunc(r.Checks, func(c report.Check) bool { return c.ID == id && strings.Contains(fmt.Sprint(c), text) }) {
+			t.Errorf("no check %s mentions %q: %v", id, text, r.Checks)
 		}
 	}
 }
