@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ func TestADayOfSnapshots(t *testing.T) {
 	host := s.stage.Node(n.Host)
 	check(host.KillDaemon(t.Context()))
 	shelf := filepath.Join(host.Config.StateDir, "snapshots", fmt.Sprint(s.name, ".", n.Created))
+	manifest, err := os.ReadFile(filepath.Join(shelf, n.Name, "reflink.json"))
+	check(err)
 	for i := range 300 {
 		old := n
 		if old.Name, old.Time = fmt.Sprint("old-", i), n.Time.Add(time.Duration(i-300)*5*time.Minute); i < 12 {
@@ -55,6 +58,9 @@ func TestADayOfSnapshots(t *testing.T) {
 		note, err := json.Marshal(old)
 		dir := filepath.Join(shelf, old.Name)
 		check(err, exec.Command("cp", "-a", "--reflink", filepath.Join(shelf, n.Name), dir).Run(), os.WriteFile(dir+"/snapshot.json", note, 0o600))
+		// Retention takes the age from the manifest.
+		backdated := strings.Replace(string(manifest), n.Time.Format(time.RFC3339Nano), old.Time.Format(time.RFC3339Nano), 1)
+		check(os.WriteFile(dir+"/reflink.json", []byte(backdated), 0o600))
 	}
 	check(host.Start(), s.stage.AwaitVoters(t.Context()))
 	s.protected()
