@@ -63,7 +63,7 @@ func showHolds(w io.Writer, all *console.Holds) {
 }
 
 func lockFlag(f *pflag.FlagSet, seconds *int64) {
-	f.Func("lock", "make restore points immutable for this `duration`, e.g. 30d; no account can shorten it for existing ones", func(text string) (err error) {
+	f.Func("lock", "make restore points immutable for this long, e.g. 30d; no account can shorten it for existing ones", func(text string) (err error) {
 		if *seconds = 0; text != "0" && text != "0d" {
 			*seconds, err = optionSeconds("lock", text)
 		}

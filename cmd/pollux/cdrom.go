@@ -18,7 +18,7 @@ func (p *program) guestCDROMCommand() *cobra.Command {
 library:NAME for an image from "pollux image upload", or a path that has the same image on all hosts of the guest.
 
 If the guest was created without --cdrom, stop it and run this command to add the drive. The sata bus, the default for
-Windows guests, has two drives.`, &o, false,
+Windows and BIOS guests, has two drives.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			medium := cmd.Flags().Arg(1)
 			if eject == (medium != "") {
@@ -61,7 +61,7 @@ func (c *cdromOption) Set(v string) error {
 
 var errTooManyDrives = errors.New("a guest can have at most two CD-ROM drives")
 
-const driveBusHelp = "CD-ROM bus: virtio (a read-only disk) or sata (two drives, no driver required); --os windows or a second --cdrom selects sata"
+const driveBusHelp = "CD-ROM bus: virtio (a read-only disk) or sata (two drives, no driver required); --os windows, a BIOS or a second --cdrom selects sata"
 
 // driveBus is pact.CDROM.Bus as an option.
 type driveBus pact.Bus

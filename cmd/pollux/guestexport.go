@@ -83,7 +83,7 @@ ends the export, unless you pass --salvage.`,
 	salvageFlag(cmd, &salvage)
 	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
 	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
-	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to state_dir")
+	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to a file beside each disk")
 	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "time limit for the export")
 	f.BoolVar(&stop, "stop", false, "stop the export of the current disks, from any member")
 	return p.withOutput(withDryRun(cmd))

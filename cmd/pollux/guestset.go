@@ -51,8 +51,8 @@ Pending changes accumulate until the guest is stopped, powers itself off, or is 
 "pollux guest show" lists them and --take-back discards them.
 
 You can resize a disk to grow it, but not shrink it. A new disk is empty unless you imported an image as its file; if it
-is added at a stop, both hosts compare all disks once. Only the last disk and the last NIC can be detached, so that the
-others keep their names. Unmount a disk first. Its file stays on both hosts, and gets the suffix .aside if its number is
+is added at a stop, both hosts compare all disks once. Only the last disk can be detached, so that the
+others keep their names. Unmount it first. Its file stays on both hosts, and gets the suffix .aside if its number is
 reused.`, &c.order, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			steps, err := c.steps(ctx, p.client(), name, cmd.Flags().Changed)

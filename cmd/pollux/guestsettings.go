@@ -40,7 +40,7 @@ func (s *guestSettings) flags(f *pflag.FlagSet) {
 	f.Var((*driveBus)(&s.spec.CDROM.Bus), "cdrom-bus", driveBusHelp)
 	f.Var((*clockOption)(&s.spec.Clock), "clock", "hardware clock (RTC): utc, or localtime in the starting host's time zone, the default for a new guest with --os windows")
 	trustFlags(f, &s.spec.Trust)
-	f.BoolVar(&s.spec.Screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; requires firmware; on by default with --os windows")
+	f.BoolVar(&s.spec.Screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; requires firmware; on by default with --os windows or a BIOS")
 	f.BoolVar(&s.spec.Test, "test", false, "mark as a test guest: fault injection needs no confirmation")
 }
 

@@ -102,8 +102,8 @@ func (p *program) snapshotScheduleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schedule NAME --when SCHEDULE --keep TIME",
 		Short: "Schedule automatic snapshots",
-		Long: `Takes the first snapshot immediately and the rest on schedule while the guest runs. Each is deleted after --keep, except
-the newest. A missed snapshot raises an alarm. This replaces the guest's existing schedule.`,
+		Long: `Takes the first snapshot immediately and the rest on schedule while the guest runs. Each is deleted after --keep, but not
+while the guest is stopped or too few newer ones exist. A missed snapshot raises an alarm. This replaces the guest's existing schedule.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "") {

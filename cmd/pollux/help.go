@@ -145,7 +145,7 @@ func visibleCommands(c *cobra.Command) (all []*cobra.Command) {
 // valueNames replace the names of pflag's Go types.
 var valueNames = map[string]string{
 	"stringArray": "string", "stringSlice": "list", "strings": "list", "stringToString": "key=value", "intSlice": "list",
-	"int64": "int", "uint": "int", "uint64": "int",
+	"int64": "int", "uint": "int", "uint64": "int", "func": "string",
 }
 
 // flagItems describes the visible flags. Unlike pflag, it does not take a word in backquotes for the name of the value.

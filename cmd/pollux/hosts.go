@@ -20,7 +20,7 @@ current disk copy. A guest in the pool leaves the pool.
 
 To relocate the replica, the disks are copied to the new host while the old replica still protects the guest. The
 command waits for this, and "pollux status" shows the progress. The move continues if you interrupt the command; setting
-another host list cancels it. The guest is then unprotected until its memory is synchronized; use "pollux guest protect"
+another host list cancels it. The guest is then briefly solo, and mirrored until its memory is copied; use "pollux guest protect"
 to wait for that. The old disk copy is kept, and "pollux guest status" shows its directory.
 
 A guest with only one host is unprotected and raises an alarm. On a terminal this requires confirmation; scripts are not

@@ -60,7 +60,7 @@ func (p *program) maintenancePlanCommand() *cobra.Command {
 status" shows the window and "pollux host maintenance cancel" cancels it.
 
 If the host is still needed at the start time, the cluster raises an alarm and retries until the window closes. Nothing
-is powered off or restarted. Times that are skipped or repeated by daylight saving are rejected.`,
+is powered off or restarted. Times that daylight saving skips are rejected, and repeated ones need a UTC offset.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeHosts,
 		RunE: func(cmd *cobra.Command, args []string) error {

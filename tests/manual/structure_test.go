@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/manual/generated"
 )
 
-const wordLimit = 65000
+const wordLimit = 62000
 
 var (
 	settingsTable = regexp.MustCompile(`(?m)^\| setting \| values \| default \| meaning \|\n(\|.*\n)+`)
