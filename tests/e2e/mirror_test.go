@@ -144,22 +144,27 @@ func TestMirrorInTrouble(t *testing.T) {
 		t.Skip("runs in `make release-check`")
 	}
 	for name, run := range map[string]func(*mirrored){
-		"link": (*mirrored).losesLink, "memory error": (*mirrored).losesPage, "hot plug": (*mirrored).plugs, "suspend": (*mirrored).suspends,
+		"link": (*mirrored).losesLink, "hot plug": (*mirrored).plugs, "suspend": (*mirrored).suspends,
 		"slow replica": (*mirrored).fallsBack, "memory copy": (*mirrored).interruptsCopies, "move": (*mirrored).moves, "switch": (*mirrored).losesSwitch,
 		"stall": (*mirrored).stalls, "blackout": (*mirrored).blacksOut,
 		"withdrawn switchover": (*mirrored).withdrawsSwitchovers, "restart": (*mirrored).restartsOnRequest,
 		"host shutdown": (*mirrored).leavesAHostThatShutsDown, "guest network": (*mirrored).losesGuestNetwork,
 	} {
-		t.Run(name, func(t *testing.T) {
-			if name == "memory error" {
-				needRealKVM(t, "it reports damaged pages")
-			}
-			if session(t) {
-				m := newMirrored(t, time.Second, append([]string{"--memory", "256M"}, sparseDisks...)...)
-				run(m)
-				m.powerCut()
-			}
-		})
+		t.Run(name, func(t *testing.T) { troubleMirror(t, run) })
+	}
+}
+
+// This is not a subtest of TestMirrorInTrouble, all of which a machine without KVM would then repeat in an emulated host.
+func TestMirrorWithMemoryError(t *testing.T) {
+	needRealKVM(t, "it reports damaged pages")
+	troubleMirror(t, (*mirrored).losesPage)
+}
+
+func troubleMirror(t *testing.T, fault func(*mirrored)) {
+	if session(t) {
+		m := newMirrored(t, time.Second, append([]string{"--memory", "256M"}, sparseDisks...)...)
+		fault(m)
+		m.powerCut()
 	}
 }
 
