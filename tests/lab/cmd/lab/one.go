@@ -37,7 +37,7 @@ func runDemo(ctx context.Context, args []string) error {
 }
 
 // programs are what tests and demo use of this machine's.
-var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
+var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "nft", "swtpm"}
 
 // countedClock tells people what they are in for.
 const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
