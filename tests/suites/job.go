@@ -31,6 +31,7 @@ type job struct {
 	load     int           // percent of the machine
 	dirs     []string      // a change in one of them outdates the last pass
 	split    string
+	shards   int // if positive, the job repeats that fraction of its packages' tests
 	entries  []entry
 }
 
@@ -48,7 +49,9 @@ func (j *job) set(key, value string) (err error) {
 		j.dirs = strings.Fields(value)
 	case "split":
 		if j.split = value; value != "line" && value != "test" {
-			return errors.New("split must be line or test")
+			if j.shards, err = strconv.Atoi(value); err != nil || j.shards < 1 {
+				return errors.New("split must be line, test or a number of jobs")
+			}
 		}
 	default:
 		return fmt.Errorf("unknown setting %q: use core, queue, release, time, load, dirs or split", key)
@@ -56,7 +59,7 @@ func (j *job) set(key, value string) (err error) {
 	return err
 }
 
-// addJobs adds the jobs of a suite: none without a command, otherwise one, or one for each line or test.
+// addJobs adds the jobs of a suite: none without a command, otherwise one, or one for each line, test or shard.
 func (l *list) addJobs(root fs.FS, suite job) error {
 	switch {
 	case suite.command == "" && suite.duration == 0:
@@ -80,6 +83,11 @@ func (l *list) addJobs(root fs.FS, suite job) error {
 		}
 		j.entries, j.dirs = append(j.entries, e), slices.Compact(append(slices.Clone(j.dirs), dir))
 	}
+	if suite.shards > 0 {
+		if jobs = l.shard(jobs[0]); len(jobs) < suite.shards {
+			return errors.New("split exceeds the number of tests: lower it, or list packages such as ./vmm")
+		}
+	}
 	for _, j := range jobs {
 		if slices.ContainsFunc(l.jobs, func(other job) bool { return other.name == j.name }) {
 			return fmt.Errorf("two jobs are named %s: rename or merge them", j.name)
@@ -97,9 +105,23 @@ func (l *list) addJobs(root fs.FS, suite job) error {
 	return nil
 }
 
+// shard divides the tests of a job's packages among numbered jobs.
+func (l *list) shard(whole job) []job {
+	tests := slices.DeleteFunc(l.sortedTests(), func(t test) bool {
+		return !slices.ContainsFunc(whole.entries, func(e entry) bool { return e.test == test{pkg: t.pkg} })
+	})
+	whole.entries = nil
+	jobs := slices.Repeat([]job{whole}, min(whole.shards, len(tests)))
+	for i, t := range tests {
+		j := &jobs[i%len(jobs)]
+		j.name, j.entries = fmt.Sprintf("%s/%d", whole.name, i%len(jobs)+1), append(j.entries, entry{test: t})
+	}
+	return jobs
+}
+
 // owns reports whether the job lists t, or the test that t is a subtest of.
 func (j job) owns(t test) bool {
-	return slices.ContainsFunc(j.entries, func(e entry) bool { return e.topLevel() == t.topLevel() })
+	return j.shards == 0 && slices.ContainsFunc(j.entries, func(e entry) bool { return e.topLevel() == t.topLevel() })
 }
 
 // affectedBy reports whether one of the files is in the job's directories. Dependencies affect every job.

@@ -131,7 +131,7 @@ func (l *list) addEntries(suite string, number int, line string) error {
 			pkg = word
 		case word == "*":
 			before := len(l.entries)
-			for _, d := range slices.SortedFunc(maps.Keys(l.declared), func(a, b test) int { return strings.Compare(a.name, b.name) }) {
+			for _, d := range l.sortedTests() {
 				if d.pkg == pkg && !slices.ContainsFunc(l.entries, func(e entry) bool { return e.test == d }) {
 					add(d)
 				}
@@ -148,6 +148,10 @@ func (l *list) addEntries(suite string, number int, line string) error {
 		}
 	}
 	return nil
+}
+
+func (l *list) sortedTests() []test {
+	return slices.SortedFunc(maps.Keys(l.declared), func(a, b test) int { return strings.Compare(a.String(), b.String()) })
 }
 
 // lookup returns the entries of a job or a suite.
