@@ -44,7 +44,7 @@ func LoneBatch(ctx context.Context, files map[string]string, logf func(format st
 
 // LoneSlow is LoneBatch with 4 ns for each instruction, for tests with long timeouts. While they wait, a busy guest costs a quarter as much.
 func LoneSlow(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
-	host := parts.Host{Files: files, Modules: []string{"fuse", "nf_tables", "nft_numgen"}} // for the faults of tests/e2e
+	host := parts.Host{Files: files, Modules: []string{"fuse", "nf_tables", "nft_numgen", "loop", "xfs"}} // for tests/e2e
 	return lone(ctx, host, emulator.Spec{Counted: true, Batch: true, Shift: 2, MemoryMiB: 2 * loneMemoryMiB}, logf, use)
 }
 

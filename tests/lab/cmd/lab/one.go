@@ -37,7 +37,7 @@ func runDemo(ctx context.Context, args []string) error {
 }
 
 // programs are what tests and demo use of this machine's.
-var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "nft", "swtpm"}
+var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
 // countedClock tells people what they are in for.
 const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
@@ -130,7 +130,10 @@ func addProgram(ctx context.Context, files map[string]string, name string) error
 	if err != nil {
 		return err
 	}
-	files["/usr/bin/"+name] = path
+	if !filepath.IsAbs(name) {
+		name = "/usr/bin/" + name
+	}
+	files[name] = path
 	for _, l := range libraries {
 		files[l] = l
 	}
@@ -173,7 +176,11 @@ func runTest(ctx context.Context, args []string) error {
 		files[p] = p
 	}
 	files[filepath.Join(parts.Root(), "go.mod")] = filepath.Join(parts.Root(), "go.mod")
-	for _, name := range programs {
+	e2e, wanted := dir == filepath.Join(parts.Root(), "tests", "e2e"), programs
+	if e2e {
+		wanted = append([]string{"cp", "nft", "/sbin/mkfs.xfs"}, programs...)
+	}
+	for _, name := range wanted {
 		if err := addProgram(ctx, files, name); err != nil {
 			say("lab: %v", err) // its tests say that they need it
 		}
@@ -185,7 +192,7 @@ func runTest(ctx context.Context, args []string) error {
 	}
 	start := lab.Lone
 	// In real time, the daemons of a whole cluster leave a slow host no time for the guest.
-	if os.Getenv("POLLUX_LAB_COUNTED") != "" || dir == filepath.Join(parts.Root(), "tests", "e2e") {
+	if os.Getenv("POLLUX_LAB_COUNTED") != "" || e2e {
 		start = lab.LoneSlow
 	}
 	return start(ctx, files, say, func(m *emulator.Machine) error {
