@@ -30,9 +30,10 @@ exit 1
 // An upload is converted by a process that can reach neither the cluster's keys nor another guest's disk.
 func TestImportIsSandboxed(t *testing.T) {
 	qemuImg, err := exec.LookPath("qemu-img")
-	if users, _ := os.ReadFile("/proc/self/uid_map"); err != nil || os.Geteuid() != 0 || !bytes.Contains(users, []byte("4294967295")) {
-		t.Skip("needs root and qemu-img")
+	if err != nil {
+		t.Skip("needs qemu-img")
 	}
+	needRoot(t, "the sandbox changes its user")
 	if !session(t) {
 		return
 	}

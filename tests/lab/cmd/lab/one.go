@@ -178,7 +178,7 @@ func runTest(ctx context.Context, args []string) error {
 	files[filepath.Join(parts.Root(), "go.mod")] = filepath.Join(parts.Root(), "go.mod")
 	e2e, wanted := dir == filepath.Join(parts.Root(), "tests", "e2e"), programs
 	if e2e {
-		wanted = append([]string{"cp", "nft", "/sbin/mkfs.xfs"}, programs...)
+		wanted = append([]string{"nft", "/sbin/mkfs.xfs"}, programs...)
 	}
 	for _, name := range wanted {
 		if err := addProgram(ctx, files, name); err != nil {
