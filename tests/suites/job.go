@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,6 +128,19 @@ func (j job) owns(t test) bool {
 // affectedBy reports whether one of the files is in the job's directories. Dependencies affect every job.
 func (j job) affectedBy(files []string) bool {
 	return slices.ContainsFunc(files, func(file string) bool {
-		return file == "go.mod" || slices.ContainsFunc(j.dirs, func(dir string) bool { return dir == "." || strings.HasPrefix(file+"/", dir+"/") })
+		if strings.HasSuffix(file, "_test.go") && !j.mayTest(path.Dir(file)) {
+			return false
+		}
+		return file == "go.mod" || slices.ContainsFunc(j.dirs, func(dir string) bool { return within(file, dir) })
 	})
 }
+
+// mayTest reports whether the job can run tests of the package. A job that lists no tests can run any.
+func (j job) mayTest(pkg string) bool {
+	return len(j.entries) == 0 || slices.ContainsFunc(j.entries, func(e entry) bool {
+		tree, recursive := strings.CutSuffix(e.pkg, "/...")
+		return e.pkg == pkg || recursive && within(pkg, tree)
+	})
+}
+
+func within(name, dir string) bool { return dir == "." || strings.HasPrefix(name+"/", dir+"/") }

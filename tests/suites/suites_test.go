@@ -89,6 +89,31 @@ func TestEveryTestPassesOrHasAReason(t *testing.T) {
 	}
 }
 
+func TestTestFilesAffectOnlyJobsThatRunThem(t *testing.T) {
+	for _, c := range []struct {
+		tests, file string
+		want        bool
+	}{
+		{"a TestA", "a/a_test.go", true},
+		{"a TestA", "a/sub/sub_test.go", false},
+		{"a TestA", "b/b_test.go", false},
+		{"a TestA", "b/b.go", true},
+		{"./a/...", "a/a_test.go", true},
+		{"./a/...", "a/sub/sub_test.go", true},
+		{"./a/...", "b/b_test.go", false},
+		{"", "b/b_test.go", true},
+		{"", "c/c_test.go", false},
+	} {
+		l, err := readList(exampleModule("[j]\nqueue = true\ntime = 1m\ndirs = b\n" + c.tests))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := l.jobs[0].affectedBy([]string{c.file}); got != c.want {
+			t.Errorf("%s affects the job with %q: %t, want %t", c.file, c.tests, got, c.want)
+		}
+	}
+}
+
 // Finds in a second what the end of CI would find after half an hour, and suites that nothing runs.
 func TestProjectList(t *testing.T) {
 	root := os.DirFS("../..")
