@@ -35,17 +35,30 @@ func (o *occasional) connect(ctx context.Context, dial func(context.Context) (ne
 		o[i].conn = conn
 		context.AfterFunc(ctx, func() { conn.Close() })
 	}
-	_, err := o.ask()() // the guest's side of each connection is committed
+	_, err := o.ping(0)() // the guest's side of each connection is committed
 	return err
 }
 
-// ask has each client send one request. The returned function waits for the replies, and returns the longest wait.
+// ask spreads the clients' requests over an outage. Call the returned function after the outage, for the longest wait.
 func (o *occasional) ask() func() (time.Duration, error) {
+	replies := o.ping(occasionalEvery)
+	return func() (time.Duration, error) {
+		wait, err := replies()
+		if err == nil {
+			// A retransmission doubles TCP's timeout until a later segment needs none. The next fault must not inherit that backoff.
+			_, err = o.ping(0)()
+		}
+		return wait, err
+	}
+}
+
+// ping has each client send one request, an interval apart. The returned function waits for the replies, and returns the longest wait.
+func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) {
 	var asking sync.WaitGroup
 	waits, errs := make([]time.Duration, len(o)), make([]error, len(o))
 	for i := range o {
 		asking.Go(func() {
-			time.Sleep(time.Duration(i) * occasionalEvery)
+			time.Sleep(time.Duration(i) * interval)
 			c := &o[i]
 			c.mu.Lock()
 			defer c.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Only the requests that are sent in the middle of an outage wait for a retransmission.
+// Only the requests that are sent in the middle of an outage wait for a retransmission, and no longer in later outages than in the first.
 func TestOccasionalClientsAskDuringTheOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const retransmission = 200 * time.Millisecond
@@ -17,12 +17,17 @@ func TestOccasionalClientsAskDuringTheOutage(t *testing.T) {
 		err := o.connect(t.Context(), func(context.Context) (net.Conn, error) {
 			client, server := net.Pipe()
 			go func() {
+				timeout := retransmission
 				for request := make([]byte, 64); ; server.Write([]byte("+PONG\r\n")) {
 					if _, err := server.Read(request); err != nil {
 						return
 					}
-					if since := time.Since(fault); since > 50*time.Millisecond && since < 80*time.Millisecond {
-						time.Sleep(retransmission)
+					// A fault strikes every second. TCP keeps its backoff until a segment gets through at the first attempt.
+					if since := time.Since(fault) % time.Second; since > 50*time.Millisecond && since < 80*time.Millisecond {
+						time.Sleep(timeout)
+						timeout *= 2
+					} else {
+						timeout = retransmission
 					}
 				}
 			}()
@@ -31,9 +36,11 @@ func TestOccasionalClientsAskDuringTheOutage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Until(fault))
-		if wait, err := o.ask()(); wait != retransmission || err != nil {
-			t.Errorf("the longest wait is %v (%v)", wait, err)
+		for round := range 3 {
+			time.Sleep(time.Until(fault.Add(time.Duration(round) * time.Second)))
+			if wait, err := o.ask()(); wait != retransmission || err != nil {
+				t.Errorf("round %d: the longest wait is %v (%v)", round+1, wait, err)
+			}
 		}
 	})
 }
