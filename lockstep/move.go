@@ -72,7 +72,9 @@ func (t *twin) watchLinks(now time.Duration) {
 func (t *twin) watchStream(s *stream, now time.Duration) {
 	before := s.bytesAcked
 	if p, ok := s.delivered(now); !ok || p {
-		s.lastDelivered = now
+		s.lastDelivered, s.stuckPulses = now, 0
+	} else {
+		s.stuckPulses++
 	}
 	if s.bytesAcked != before {
 		s.lastProgress = now
@@ -160,5 +162,6 @@ func (t *twin) mayMove(s *stream, err error) bool {
 // vanishes reports that the replica was heard on its only link while nothing that was sent arrived. Where there are several links, probes tell of it.
 func (t *twin) vanishes(s *stream, now time.Duration) bool {
 	delivered := max(s.lastDelivered, s.links.Awake(now))
-	return s.links.Len() == 1 && !t.e.over && s.lastHeard-delivered > t.cfg.Silence/2
+	// Time alone is no evidence: on a busy host the pulse is late, and may then find data that was sent a moment ago.
+	return s.links.Len() == 1 && !t.e.over && s.stuckPulses >= 2 && s.lastHeard-delivered > t.cfg.Silence/2
 }

@@ -299,6 +299,42 @@ func TestAStandstillSaysNothingOfTheLink(t *testing.T) {
 	}
 }
 
+// A late pulse has not seen what was delivered meanwhile. That is no sign of an MTU problem.
+func TestLatePulseIsNoMTUProblem(t *testing.T) {
+	for name, pulse := range map[string]func(*bench, *fakeLink){
+		"the stream ends first": func(*bench, *fakeLink) {},
+		"it finds one frame in flight": func(b *bench, l *fakeLink) {
+			l.set(true, false)
+			b.m.send("someone waits")
+			synctest.Wait()
+			l.set(false, false)
+			b.e.tick()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, l := oneLink(t)
+				b.h.setSilent(true)
+				for range 2 { // the second finds no further progress
+					synctest.Wait()
+					b.e.tick()
+				}
+				b.jump(link.DefaultSilence * 3 / 4) // too short to count as a stall
+				pulse(b, l)
+				if err := b.r.w.Write(&checkpoint.Heartbeat{}); err != nil {
+					t.Fatal(err)
+				}
+				b.r.cut()
+				synctest.Wait()
+				if s := b.status(); s.Links[0].State == "narrow" || strings.Contains(s.Detail, "MTU") {
+					t.Errorf("%s; link %+v", s.Detail, s.Links[0])
+				}
+				b.close()
+			})
+		})
+	}
+}
+
 // A probe has no answer yet when this process stands still. That is no sign of a link that fails, nor of packets that vanish.
 func TestAStandstillSaysNothingOfProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
