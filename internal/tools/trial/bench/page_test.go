@@ -27,6 +27,7 @@ var pageTables = map[string][]string{
 	"maintenance": {"P6", "P12"},
 	"pauses":      {"P1", "P9"},
 	"overhead":    {"P5", "P7", "P8"},
+	"links":       {"P11"},
 }
 
 // The page about performance has its figures and charts from reports. With -update it gets them anew.
@@ -133,8 +134,11 @@ func figures(reports []*Report, ids []string) string {
 // casePrefixes explain cases that mean nothing without their row's code.
 var casePrefixes = map[string]string{"P1": "pause, ", "P4h": "repair of ", "P4s": "planned switchover, ", "P5": "traffic for "}
 
+// units rewords the reports' units for the page.
+var units = strings.NewReplacer(" 1/s", "/s", " pieces/s", " iterations/s", " stretches", "", " elections", "")
+
 func cell(r Row) string {
-	s := plot.Number(r.Value) + strings.Replace(" "+r.Unit, " 1/s", "/s", 1)
+	s := plot.Number(r.Value) + units.Replace(" "+r.Unit)
 	if r.Ratio != nil {
 		s += fmt.Sprintf(" (%s of %s)", plot.Number(*r.Ratio), plot.Number(*r.Baseline))
 	}
