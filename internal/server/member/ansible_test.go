@@ -3,6 +3,7 @@ package member
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,7 +37,7 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	}
 	must(netlink.LinkSetUp(uplinktest.Find(t, "lo")))
 	for _, name := range []string{"lan", "dmz"} {
-		must(netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}))
+		must(netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name, Flags: net.FlagUp}}))
 	}
 	a, b, _ := trio(t, func(m *machine) { m.cfg.APIAddress = freeAddress(t) })
 	admin, err := b.client.AddUser(t.Context(), console.AddUserRequest{Name: "ansible", Role: access.Administrator})
