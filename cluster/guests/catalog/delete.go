@@ -51,6 +51,9 @@ func (c *Catalog) CheckSnapshots(guest, host, name string) error {
 func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func() error) error {
 	if d.Snapshot == "" {
 		c.Publish(ctx, d.Guest, d.Directory) // another host may have listed them
+		for _, dir := range c.otherPaths(d) {
+			c.Publish(ctx, d.Guest, dir) // a former path is unlisted with its backups only if it is known to be missing
+		}
 	}
 	if c.enforces() {
 		if _, err := c.tick(ctx); err != nil {
@@ -71,6 +74,23 @@ func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func(
 		c.Refresh(d.Guest)
 	}
 	return err
+}
+
+// otherPaths returns the other directories under which this host lists backups that d deletes.
+func (c *Catalog) otherPaths(d retention.Deletion) (dirs []string) {
+	points, deleted := c.Gate(d.Guest).Points, map[restorepoint.Content]bool{}
+	for _, p := range points {
+		if content, known := p.Content(); known && d.Covers(p) {
+			deleted[content] = true
+		}
+	}
+	for _, p := range points {
+		content, _ := p.Content()
+		if deleted[content] && p.Directory != d.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) && !slices.Contains(dirs, p.Directory) {
+			dirs = append(dirs, p.Directory)
+		}
+	}
+	return dirs
 }
 
 // unlist removes the points of a directory that this host has deleted.
