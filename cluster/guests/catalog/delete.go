@@ -78,7 +78,7 @@ func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func(
 
 // otherPaths returns the other directories under which this host lists backups that d deletes.
 func (c *Catalog) otherPaths(d retention.Deletion) (dirs []string) {
-	points, deleted := c.Gate(d.Guest).Points, map[restorepoint.Content]bool{}
+	points, deleted := c.List(d.Guest), map[restorepoint.Content]bool{}
 	for _, p := range points {
 		if content, known := p.Content(); known && d.Covers(p) {
 			deleted[content] = true

@@ -15,13 +15,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
-func TestDeletionIsNoLoss(t *testing.T) {
-	dir, err := os.MkdirTemp("/var/tmp", "pollux-delete") // where hosts let people write
+// withBackup returns a catalogue that must report no damage, and a directory with one backup of guest g.
+func withBackup(t *testing.T) (*Catalog, string) {
+	t.Helper()
+	parent, err := os.MkdirTemp("/var/tmp", "pollux-delete") // where hosts let people write
 	must(t, err)
-	defer os.RemoveAll(dir)
-	c, ctx := newCatalog(t), t.Context()
+	t.Cleanup(func() { must(t, os.RemoveAll(parent)) })
+	c, dir := newCatalog(t), parent+"/backups"
 	c.OnDamage = func(_ context.Context, p restorepoint.Point) { t.Errorf("reported: %+v", p) }
 	consensustest.Guest(t, c.p.Node, "g", pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
+	must(t, os.Mkdir(dir, 0o700))
 	root, err := fsproxy.OpenLocal(dir)
 	must(t, err)
 	set, err := backups.Begin(root, []string{"g-disk0"})
@@ -29,8 +32,26 @@ func TestDeletionIsNoLoss(t *testing.T) {
 	must(t, set.Resize(0, 512))
 	_, err = set.Finish(0)
 	must(t, err, set.Close())
+	return c, dir
+}
 
-	err = c.Delete(ctx, retention.Deletion{Guest: "g", Directory: dir, Explicit: true}, func() error { return os.ErrPermission })
+func TestDeletionUnlistsAFormerPath(t *testing.T) {
+	c, before := withBackup(t)
+	ctx, after := t.Context(), before+"-renamed"
+	if c.Publish(ctx, "g", before); len(c.List("g")) != 1 {
+		t.Fatalf("before the rename: %+v", c.List("g"))
+	}
+	must(t, os.Rename(before, after))
+	must(t, c.Delete(ctx, retention.Deletion{Guest: "g", Directory: after, Explicit: true}, func() error { return os.RemoveAll(after) }))
+	if c.Publish(ctx, "g", before); len(c.List("g")) > 0 {
+		t.Errorf("still listed: %+v", c.List("g"))
+	}
+}
+
+func TestDeletionIsNoLoss(t *testing.T) {
+	c, dir := withBackup(t)
+	ctx := t.Context()
+	err := c.Delete(ctx, retention.Deletion{Guest: "g", Directory: dir, Explicit: true}, func() error { return os.ErrPermission })
 	if left := c.List("g"); !errors.Is(err, os.ErrPermission) || len(left) != 1 || left[0].Deleting() {
 		t.Fatalf("after a refused deletion: %+v, %v", left, err)
 	}
