@@ -48,11 +48,11 @@ func (l *list) claimStatus(names string, passes map[string]pass) string {
 	return cmp.Or(oldest.commit, "**none**")
 }
 
-// jobOf returns the job of that name, or the one that runs the test of that name.
+// jobOf returns the job of that name, or the one that runs the test of that name. A shard does not count: it can pass with the test skipped.
 func (l *list) jobOf(name string) string {
 	named := func(e entry) bool { return e.name == name }
 	for _, j := range l.jobs {
-		if j.name == name || slices.ContainsFunc(j.entries, named) {
+		if j.name == name || j.shards == 0 && slices.ContainsFunc(j.entries, named) {
 			return j.name
 		}
 	}

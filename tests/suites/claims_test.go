@@ -33,8 +33,10 @@ func TestClaimsFollowThePasses(t *testing.T) {
 	}
 
 	passes = map[string]pass{"test": {commit: "new", at: time.Unix(2, 0)}, "member": {commit: "old", at: time.Unix(1, 0)}, "model": {commit: revoked, at: time.Unix(3, 0)}}
+	passes["e2e-console"] = pass{commit: "browser"} // a shard of e2e-kvm also lists its tests, but skips them
 	for names, want := range map[string]string{
 		"`TestClaimsFollowThePasses`": "new", "`test`, `TestBackupPolicies`": "old", "`test`, `TestSmoke`": "**none**", "`test`, `model`": "**failed**", "`TestScale`": "**none**",
+		"`TestImportingAnOVFByClicking`": "browser",
 	} {
 		if row := "| claim | " + names + " | "; l.withStatus(row+"x |", passes) != row+want+" |" {
 			t.Errorf("%s: want %s", l.withStatus(row+"x |", passes), want)
