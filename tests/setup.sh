@@ -74,6 +74,7 @@ test)
 	[ -e /usr/share/seabios/bios-256k.bin ] || missing="$missing seabios"
 	need age age
 	need swtpm swtpm
+	need mke2fs e2fsprogs
 	need mkfs.xfs xfsprogs
 	need mkfs.btrfs btrfs-progs
 	need nbdcopy libnbd-bin

@@ -34,22 +34,32 @@ func Disk(ctx context.Context, name, disk, format string, mib int, files map[str
 				return err
 			}
 		}
-		// The lab that uses the newest two may still run; older ones are nobody's.
-		if old, _ := filepath.Glob(Cached("disks/" + name + "-*.raw")); len(old) > 2 {
-			slices.SortFunc(old, func(a, b string) int { return modified(b).Compare(modified(a)) })
-			for _, f := range old[2:] {
-				os.Remove(f)
-			}
-		}
 		now := time.Now()
 		if err := os.Chtimes(base, now, now); err != nil {
 			return err
 		}
+		defer evictImages(name)
 		if format == "raw" {
 			return copySparse(disk, base)
 		}
-		return tool(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", base, "-F", "raw", disk)
+		// The emulator reopens the backing file at every power-on, when other labs may have evicted it from the cache.
+		backing := disk + ".base"
+		if os.Link(base, backing) != nil {
+			if err := copySparse(backing, base); err != nil {
+				return err
+			}
+		}
+		return tool(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", filepath.Base(backing), "-F", "raw", disk)
 	})
+}
+
+// evictImages removes all but the two most recently used images of a host from the cache.
+func evictImages(name string) {
+	images, _ := filepath.Glob(Cached("disks/" + name + "-*.raw"))
+	slices.SortFunc(images, func(a, b string) int { return modified(b).Compare(modified(a)) })
+	for _, f := range images[min(2, len(images)):] {
+		_ = os.Remove(f) // the next call tries again
+	}
 }
 
 func modified(file string) time.Time {
