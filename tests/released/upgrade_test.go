@@ -74,6 +74,11 @@ type storedGuest struct {
 
 func (r *fixtureRig) checkState(t *testing.T) {
 	for _, name := range []string{"a", "b", "w"} {
+		// A backup older than restorepoint.MissingRetention counts as the last one only when the catalog lists it.
+		r.await(t, "the backups in the catalog of "+name, func() bool {
+			list, err := r.client(name).RestorePoints(t.Context(), "ledger")
+			return err == nil && slices.ContainsFunc(list.Points, func(p restorepoint.Point) bool { return p.Kind == restorepoint.Backup && p.Number == 3 })
+		})
 		for _, guest := range []string{"ledger", "vault"} {
 			var got, want storedGuest
 			noError(t, json.Unmarshal(r.pollux(t, name, "guest status %s -o json", guest), &got), json.Unmarshal(read(t, "want/"+guest+".json"), &want))
