@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/console"
 )
 
 // answers has a client talk to the guest on a new connection, and returns how many blocks were on its disk when it started.
@@ -45,6 +46,9 @@ func TestSiteLosesItsPower(t *testing.T) {
 	s.everywhere(ctx, health.Unknown, "quorum needs") // the witness alone
 	s.must("the primary's host is back", a.PowerOn(ctx))
 	s.everywhere(ctx, health.Down, "pollux guest start g --host a --host-off b --accept-loss", a)
+	// The status says "down" before Raft has committed a's report. Without that report, b cannot know that the primary has exited.
+	_, err := s.c.Wait(ctx, "g", "has no primary process", func(g *console.Guest) bool { return g.Assignment.IsGone(g.Assignment.Primary) })
+	s.must("the primary's exit is committed", err)
 	s.must("its plug is pulled again", a.PowerCut())
 	s.must("the replica's host is back", b.PowerOn(ctx))
 	s.everywhere(ctx, health.Lost, "pollux guest start g --host b --accept-loss", b)
