@@ -38,6 +38,9 @@ type Machine interface {
 	// NotifyIdle calls fn once, with the device lock held, when the guest has nothing to do; nil cancels. It is called with the Engine's
 	// mutex held.
 	NotifyIdle(fn func())
+	// NotifyBusy has each vCPU call fn, without a lock, whenever it has run for some milliseconds; nil cancels. It is called with the
+	// Engine's mutex held.
+	NotifyBusy(fn func())
 	Emit(nic int, frame []byte) error
 	OnReceive(fn func(nic int, frame []byte))
 	CopyDisk(disk int, offset, n int64)

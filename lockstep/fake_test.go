@@ -41,6 +41,7 @@ type fakeMachine struct {
 		DiskZeroed(int, int64, int64, bool)
 	}
 
+	onBusy atomic.Pointer[func()]
 	onIdle atomic.Pointer[func()]
 	asked  chan struct{}
 	closed chan struct{}

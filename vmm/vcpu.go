@@ -87,6 +87,7 @@ func (v *vcpu) thread(ready chan<- error) {
 		return
 	}
 	m := v.m
+	defer m.busyWatch.add(m.log)()
 	for {
 		switch {
 		case m.attention.Load():
@@ -111,6 +112,9 @@ func (v *vcpu) thread(ready chan<- error) {
 			v.kvm.SetImmediateExit(false) // whoever kicks has set its flag first, and the loop checks those next
 		}
 		v.exited(err)
+		if errors.Is(err, unix.EINTR) && !m.attention.Load() {
+			m.busyWatch.call()
+		}
 	}
 }
 

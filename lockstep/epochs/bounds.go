@@ -29,6 +29,8 @@ type bounds struct {
 
 	countEvery time.Duration
 	burstTo    time.Duration
+	grewTo     int // dirty pages of the running epoch, as of the last call of Grew
+	perSlice   int // pages that the next slice may add: 1.5 times the recent maximum
 }
 
 // Carried takes the size of an acknowledged epoch, and the time for which it has occupied the stream.
@@ -51,6 +53,11 @@ func (p *Policy) SizeLimit() int {
 	return int(min(max(p.bounds.bytes*float64(streamTime)/float64(p.bounds.busy), minBytes), MaxBytes))
 }
 
+// CapturePages is the room that a capture needs for an epoch that ends a little after the limit of a fast link.
+func (p *Policy) CapturePages() int {
+	return min(MaxBytes/checkpoint.PageSize, 4*p.DirtyBudget) * 9 / 8
+}
+
 // writeLimit is Limits.WriteBytes, or less if output waits for a slow link.
 func (p *Policy) writeLimit(f Facts) int {
 	if !f.Gated {
@@ -66,7 +73,26 @@ func (p *Policy) atLimit(f Facts, dirty int, now time.Duration) bool {
 		every := time.Duration(float64(now-p.began) * float64(limit/8) / float64(size))
 		p.bounds.countEvery, p.bounds.burstTo = max(every, time.Millisecond), now+burstFor
 	}
-	return dirty > 4*p.DirtyBudget || dirty > 0 && size >= limit
+	return p.reachesLimit(f, dirty)
+}
+
+func (p *Policy) reachesLimit(f Facts, dirty int) bool {
+	return dirty > 4*p.DirtyBudget || dirty > 0 && dirty*checkpoint.PageSize+f.Written >= p.SizeLimit()
+}
+
+// Grew takes the count of dirty pages that a vCPU makes after each time slice. Only the size limit applies. MaxBytes bounds memory, so it
+// counts as reached if the next slice may reach it. A lower limit does not: that would stop guests whose working set is below it.
+func (p *Policy) Grew(f Facts, dirty int) {
+	b := &p.bounds
+	b.grewTo, b.perSlice = dirty, max((dirty-b.grewTo)*3/2, b.perSlice*15/16)
+	near := dirty > 0 && (dirty+b.perSlice)*checkpoint.PageSize+f.Written >= MaxBytes
+	switch {
+	case f.Replica == Absent || !near && !p.reachesLimit(f, dirty):
+	case f.InFlight >= p.InFlight:
+		p.outruns = true
+	default:
+		p.wanted = true
+	}
 }
 
 // ExpectBurst says that a guest is no longer throttled.

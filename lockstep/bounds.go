@@ -1,0 +1,67 @@
+package lockstep
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// minCountGap is the shortest interval at which vCPUs count the dirty pages.
+	minCountGap = time.Millisecond
+	// countCostRatio is the same in multiples of what a count takes, which is long with the bitmaps of a large guest.
+	countCostRatio = 50
+	// costSamples is how many counts are timed before that applies.
+	costSamples = 8
+)
+
+// sizeCheck has the threads of busy vCPUs enforce an epoch's size limit. The pulse can't do that alone: it sees a burst only at the
+// next heartbeat, and the guest runs on while the pulse waits for a CPU.
+type sizeCheck struct {
+	on bool // Machine.NotifyBusy is set; e.mu guards it
+
+	mu     sync.Mutex // keeps the other vCPUs out of the guest while one counts; taken before e.mu
+	next   time.Duration
+	counts int
+	cost   time.Duration // of the fastest count: a slower one may have been preempted
+}
+
+// watchSize keeps the check on while epochs carry all dirty pages to a replica. e.mu is held.
+func (e *Engine) watchSize() {
+	on := !e.over && e.twin.live() != nil && e.memory.complete()
+	if on == e.size.on {
+		return
+	}
+	if e.size.on = on; on {
+		e.cfg.Machine.NotifyBusy(e.guestBusy)
+	} else {
+		e.cfg.Machine.NotifyBusy(nil)
+	}
+}
+
+// guestBusy is called by a vCPU that has run for some milliseconds. No lock is held.
+func (e *Engine) guestBusy() {
+	s := &e.size
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	start := e.cfg.Now()
+	if start < s.next {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !s.on || e.epochs.PauseAsked() {
+		return
+	}
+	epoch := e.core.Captured()
+	dirty, now := e.countDirty(), e.cfg.Now()
+	if s.counts++; s.counts == 1 || now-start < s.cost {
+		s.cost = now - start
+	}
+	if s.next = start + minCountGap; s.counts >= costSamples {
+		s.next = max(s.next, start+countCostRatio*s.cost)
+	}
+	if e.core.Captured() == epoch {
+		e.epochs.Grew(e.epochFacts(), dirty)
+		e.kick()
+	}
+}
