@@ -262,7 +262,7 @@ func TestSuspend(t *testing.T) {
 	room(g.Spec.MemoryBytes / 2)
 	s.refused("free up disk space there", "suspend")
 	s.knows("four")
-	room(2 * g.Spec.MemoryBytes)
+	room(4 * g.Spec.MemoryBytes)
 	pid := s.await("the guest ran alone", func(g *console.Guest) bool { return g.State == "solo" && len(g.Processes) == 1 }).Processes[0].PID
 	signal := func(sig unix.Signal) {
 		if err := s.stage.Node(second).Signal(pid, sig); err != nil {
@@ -274,7 +274,7 @@ func TestSuspend(t *testing.T) {
 	room(8 << 10)
 	signal(unix.SIGCONT)
 	s.await("the guest waited for room", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no disk space") })
-	room(2 * g.Spec.MemoryBytes)
+	room(4 * g.Spec.MemoryBytes)
 	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
 	s.must("primary "+second, "resume")
 	goesOn = s.busy()
