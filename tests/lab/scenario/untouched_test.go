@@ -28,6 +28,7 @@ func TestServerWithOnlyPVSCSIIsConverted(t *testing.T) {
 
 // importScript runs "guest import" against a daemon of its own, in namespaces of this machine. In an emulated host, libguestfs would take hours.
 const importScript = `set -e
+[ ! -d /sys/module/kvm_pvm ] || mount --bind /dev/null /dev/kvm # it can't run the kernel of libguestfs, which then emulates
 ip link set lo up
 ip link add lan up type bridge
 cat >pollux.toml <<END
