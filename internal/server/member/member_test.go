@@ -84,10 +84,18 @@ func (m *machine) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel, m.done = cancel, make(chan error, 1)
 	cfg := *m.cfg // a test may change the machine's for the next start while this daemon reads its own
-	go func() { m.done <- m.run(ctx, &cfg) }()
+	run := func() { m.done <- m.run(ctx, &cfg) }
+	go run()
+	portsFree := time.Now().Add(limit / 2)
 	m.eventually("the daemon answers", func() bool {
 		select {
 		case err := <-m.done:
+			// A child of another test can hold a copy of a closed listener until its exec is complete. A leaked one stays in use.
+			if strings.Contains(fmt.Sprint(err), "another program has the port") && time.Now().Before(portsFree) {
+				m.t.Logf("%s starts again: %v", m.cfg.Name, err)
+				go run()
+				return false
+			}
 			m.cancel = nil // nothing is left to stop
 			m.t.Fatalf("%s ended: %v", m.cfg.Name, err)
 		default:
