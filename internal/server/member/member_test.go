@@ -79,8 +79,11 @@ func newMachine(t *testing.T, name string) *machine {
 	return m
 }
 
+// start runs the daemon until it answers. A new member also catches up, as it refuses users and some requests until then. A later start may be
+// without quorum, so it does not wait for that.
 func (m *machine) start() {
 	m.t.Helper()
+	first := m.done == nil
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel, m.done = cancel, make(chan error, 1)
 	cfg := *m.cfg // a test may change the machine's for the next start while this daemon reads its own
@@ -104,6 +107,9 @@ func (m *machine) start() {
 		return err == nil
 	})
 	m.t.Cleanup(m.stop)
+	if first {
+		m.catchesUp()
+	}
 }
 
 func (m *machine) stop() {
