@@ -68,7 +68,7 @@ func (x *session) beginFork(o *fork.Origin) {
 	case o.Dropped():
 		s.fork.CompareAndSwap(o, nil)
 	case !o.Begun() && s.runs.Has() && x.declineRun(i.Epoch): // the primary sends another epoch
-	case !o.Begun() && x.whole && len(i.lost) == 0:
+	case !o.Begun() && x.whole && len(x.lostPages()) == 0:
 		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, o.View.Begin())
 		x.beginTraffic(o.Traffic())
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -147,6 +148,38 @@ func TestAGuestThatDoesNothingIsForked(t *testing.T) {
 	if err := f.CopyMemory(memory, func(int64) {}); err != nil || f.Epoch != r.epoch || !bytes.Equal(memory, r.twin.ram) {
 		t.Errorf("the fork has epoch %d of %d, or other memory (%v)", f.Epoch, r.epoch, err)
 	}
+}
+
+func TestForkWaitsForAReportedPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newForkRig(t, 1)
+		r.step()
+		synctest.Wait() // otherwise the fork could begin with that epoch
+		conn, o, _ := r.order(diskBytes)
+		clear(r.memory.Page(3))
+		r.side.LosePage(3)
+		if err := r.twin.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
+			t.Fatal(err)
+		}
+		expect[*checkpoint.PagesLost](r.twin)
+		if o.Begun() {
+			t.Fatal("the fork began with a damaged page")
+		}
+
+		r.twin.enc.Forget(3)
+		repair := &checkpoint.Epoch{Number: r.epoch + 1, Term: 2, State: []byte("state"), Pages: []uint32{3}, Data: r.twin.ram.Page(3)}
+		if _, err := r.twin.enc.Encode(r.twin.w, repair); err != nil {
+			t.Fatal(err)
+		}
+		f, err := fork.Open(conn, diskBytes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		memory := make([]byte, len(r.twin.ram))
+		if err := f.CopyMemory(memory, func(int64) {}); err != nil || !bytes.Equal(memory, r.twin.ram) {
+			t.Errorf("the fork's memory differs from the primary's (%v)", err)
+		}
+	})
 }
 
 // Whatever the primary sends before, while and after the fork reads, and whatever the fork writes.

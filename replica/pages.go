@@ -22,7 +22,7 @@ var errUnreadable = errors.New("the memory is damaged")
 func (x *session) copies(m *checkpoint.PagesWanted) error {
 	s := x.s
 	whole := s.holdsMemory()
-	lost := x.reader.Lost()
+	lost := x.lostPages()
 	for _, p := range m.Pages {
 		if int(p) >= s.cfg.RAM.Pages() {
 			return fmt.Errorf("%w: page %d of a guest with %d pages is wanted", checkpoint.ErrCorrupt, p, s.cfg.RAM.Pages())
@@ -90,14 +90,20 @@ func (s *Side) takeLosing() map[uint32]bool {
 	return l
 }
 
-// askAgain has the primary asked for pages that are of no use here, each once on this stream. It is called with
-// every message: while there is a stream they come often.
-func (x *session) askAgain() error {
+// lostPages returns all unusable pages of the image, including those reported since the last message. Such a page may
+// still be readable: before Linux 5.16 it reads as zeros.
+func (x *session) lostPages() []uint32 {
 	for p := range x.s.takeLosing() {
 		x.reader.Lose(p)
 	}
-	lost := x.reader.Lost()
-	x.s.image.lost = lost // for a stream that resumes after this one
+	x.s.image.lost = x.reader.Lost() // for a stream that resumes after this one
+	return x.s.image.lost
+}
+
+// askAgain has the primary asked for pages that are of no use here, each once on this stream. It is called with
+// every message: while there is a stream they come often.
+func (x *session) askAgain() error {
+	lost := x.lostPages()
 	if len(lost) == 0 {
 		x.askedFor = nil
 		return nil

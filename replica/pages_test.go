@@ -88,6 +88,25 @@ func TestCopies(t *testing.T) {
 	}
 }
 
+// Before Linux 5.16 a damaged page reads as zeros, so only the report protects against it. It may come between two messages.
+func TestReportedPageIsNotCopied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, p, ram := protectedRig(t)
+		synctest.Wait()
+		clear(ram.Page(3))
+		r.side.LosePage(3)
+		if err := p.w.Write(&checkpoint.PagesWanted{Epoch: 4, Pages: []uint32{3}}); err != nil {
+			t.Fatal(err)
+		}
+		if c := expect[*checkpoint.PageCopy](p); c.Data != nil {
+			t.Error("the primary got a copy of a damaged page")
+		}
+		if m := expect[*checkpoint.PagesLost](p); !slices.Equal(m.Pages, []uint32{3}) {
+			t.Errorf("the replica asks for pages %v, want 3", m.Pages)
+		}
+	})
+}
+
 // A page that an epoch brings whole, or does not touch, is no obstacle; one to which a delta comes is asked for,
 // and nothing is acknowledged until it is there.
 func TestDamagedPageIsAskedForAgain(t *testing.T) {

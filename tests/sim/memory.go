@@ -205,7 +205,7 @@ func (x *session) copies(m pagesWanted) {
 	s := x.s
 	whole := s.core.HoldsMemory()
 	answer := pageCopy{page: m.page, epoch: s.image.epoch}
-	if known := s.image.lost.has(m.page) && !s.w.mutant.wrongCopy; whole && s.image.epoch >= m.epoch && !known {
+	if known := (s.image.lost | s.losing).has(m.page) && !s.w.mutant.wrongCopy; whole && s.image.epoch >= m.epoch && !known {
 		if s.image.memory.bad.has(m.page) {
 			s.losePage(m.page)
 		} else {
