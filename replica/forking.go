@@ -11,10 +11,11 @@ import (
 
 // Why a Side drops a fork.
 var (
-	errTakesOver = errors.New("the guest is failing over to this host, which takes priority")
-	errRefilled  = errors.New("the replica is resynchronizing")
-	errNoReplica = errors.New("the replica has exited")
-	errNewerFork = errors.New("another fork has taken its place")
+	errTakesOver    = errors.New("the guest is failing over to this host, which takes priority")
+	errRefilled     = errors.New("the replica is resynchronizing")
+	errNoReplica    = errors.New("the replica has exited")
+	errDamagedImage = errors.New("a page of the replica's memory is damaged; try again after the primary has resent it")
+	errNewerFork    = errors.New("another fork has taken its place")
 )
 
 // Fork has the replica forked as soon as it is up to date (see progress), so the fork has all that clients were told until now. The fork

@@ -182,6 +182,46 @@ func TestForkWaitsForAReportedPage(t *testing.T) {
 	})
 }
 
+// A page that turns out to be wrong ends a fork that may have yet to copy it, and no other.
+func TestWrongPageEndsAForkThatCopiesMemory(t *testing.T) {
+	for name, find := range map[string]func(*forkRig) checkpoint.Message{
+		"reported": func(r *forkRig) checkpoint.Message {
+			r.side.LosePage(3)
+			return &checkpoint.Heartbeat{Term: 2}
+		},
+		"scrubbed": func(r *forkRig) checkpoint.Message {
+			return &checkpoint.PageSums{Epoch: r.epoch, Pages: []uint32{3}, Sums: []uint64{checkpoint.PageSum(r.twin.ram.Page(3))}}
+		},
+	} {
+		for _, copied := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/copied=%t", name, copied), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := newForkRig(t, 1)
+					f, _ := r.open(diskBytes)
+					copyMemory := func() error { return f.CopyMemory(make([]byte, len(r.twin.ram)), func(int64) {}) }
+					if copied {
+						if err := copyMemory(); err != nil {
+							t.Fatal(err)
+						}
+					}
+					synctest.Wait()
+					r.memory.Page(3)[100] ^= 1
+					if err := r.twin.w.Write(find(r)); err != nil {
+						t.Fatal(err)
+					}
+					expect[*checkpoint.PagesLost](r.twin)
+					if r.side.Forked() != copied {
+						t.Errorf("the fork continues: %t", !copied)
+					}
+					if !copied && copyMemory() == nil {
+						t.Error("the fork copied a wrong page")
+					}
+				})
+			})
+		}
+	}
+}
+
 // Whatever the primary sends before, while and after the fork reads, and whatever the fork writes.
 func TestAForkStaysAsOfItsEpoch(t *testing.T) {
 	for seed := range uint64(6) {

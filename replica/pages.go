@@ -70,7 +70,17 @@ func (s *Side) LosePage(page uint32) {
 	}
 	s.losing[page] = true
 	s.mu.Unlock()
-	s.Step(core.PagesLost{})
+	s.pagesLost()
+}
+
+// pagesLost tells the state machine that the image has unusable pages, and drops a fork that may copy them.
+func (s *Side) pagesLost() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fork.Load().ReadsMemory() {
+		s.dropFork(errDamagedImage)
+	}
+	s.step(core.PagesLost{})
 }
 
 // stepStaged is Step for an epoch. A page that was lost while it was being read counts.
@@ -126,7 +136,7 @@ func (x *session) askAgain() error {
 	}
 	x.askedFor = asked
 	x.s.log.Error("pages of the image are of no use: the primary is to send them again", zap.Uint32s("pages", m.Pages))
-	x.s.Step(core.PagesLost{})
+	x.s.pagesLost()
 	return x.write(&m)
 }
 
@@ -170,7 +180,7 @@ func (x *session) diverged(pages []uint32, epoch pact.Epoch) error {
 		asked[p] = true
 	}
 	x.askedFor = asked
-	s.Step(core.PagesLost{})
+	s.pagesLost()
 	return x.write(differs)
 }
 
