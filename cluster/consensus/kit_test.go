@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -214,12 +215,16 @@ func (m *machine) start() {
 	m.net.names[m.address] = m.name
 	m.net.mu.Unlock()
 	var node atomic.Pointer[Node] // callers come before it is open
-	m.port, err = wire.Listen(m.address, m.id, m.issuer, func(p pki.Peer) error {
-		if n := node.Load(); n != nil {
-			return n.Allowed(p)
-		}
-		return nil
-	}, log)
+	// A child of another test holds a copy of a closed listener until its exec is complete. A leaked one stays in use.
+	eventually(m.t, m.address+" is free", func() bool {
+		m.port, err = wire.Listen(m.address, m.id, m.issuer, func(p pki.Peer) error {
+			if n := node.Load(); n != nil {
+				return n.Allowed(p)
+			}
+			return nil
+		}, log)
+		return err == nil || !strings.Contains(err.Error(), "is in use")
+	})
 	check()
 	m.port.DialVia = m.net.dialer(m.name)
 	m.client = wire.NewClient(m.id)
