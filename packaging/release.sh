@@ -43,8 +43,12 @@ pollux completion fish >"$root/usr/share/fish/vendor_completions.d/pollux.fish"
 pollux completion zsh >"$stage/_pollux"
 gzip -9n "$root"/usr/share/man/man8/*.8
 cp -r docs/*.md docs/images contrib "$doc"
+# The changelog lies beside the manual's pages here.
+sed 's|](docs/|](|g' CHANGELOG.md >"$doc/CHANGELOG.md"
+sed -i 's|](\.\./CHANGELOG\.md|](CHANGELOG.md|g' "$doc"/*.md
+gzip -9n <"$doc/CHANGELOG.md" >"$doc/changelog.gz" # the name that Debian's tools look for
 install -m 644 cluster/seal/archive/verify.py "$doc"
-printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See upgrade.md for upgrades." \
+printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See CHANGELOG.md and upgrade.md." \
 	"$MAINTAINER" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$stage/changelog.Debian.gz"
 
 # The modules that are in the program: their licences, and the list that scanners for vulnerabilities read (CycloneDX).

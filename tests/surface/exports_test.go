@@ -17,7 +17,7 @@ import (
 // opaque is the type that programs written against 0.2.0 pass to console.Serve, which accepts any handler.
 const opaque = "cluster/daemon.Daemon"
 
-// accepted are the differences from 0.2.0 that 0.3.0 has released in its turn. docs/upgrade.md lists those that can break a program.
+// accepted are the differences from 0.2.0 that 0.3.0 has released in its turn. CHANGELOG.md lists those that can break a program.
 var accepted = []string{
 	"Serve: changed",                     // it takes any handler, and a daemon is one (TestReleasedPrograms in member)
 	"Type cluster/members.Move: changed", // console declared it as daemon.Move, which still fits
