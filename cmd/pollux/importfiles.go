@@ -98,6 +98,9 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		for _, kind := range []string{"*.vhdx", "*.vhd"} {
 			disks, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(path)), dir, kind)) // an error is one of the pattern
 			for _, d := range disks {
+				if err := diskimage.CheckLatest(d, diskimage.Options{}); errors.Is(err, diskimage.ErrSnapshots) || errors.Is(err, diskimage.ErrRunning) {
+					return fmt.Errorf("%s: %w", d, err)
+				}
 				target := filepath.Join(to.GuestDir(name), fmt.Sprintf("disk%d.raw", len(steps)))
 				steps = append(steps, o.diskStep(len(steps), d, target))
 				size := "SIZE"

@@ -81,7 +81,10 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	case job.Describe:
 		m, err = o.planSource(ctx, d, archive)
 	case job.Options.Spec != nil:
-		m, err = o.planSpec(ctx, d, archive, job.Options.Spec)
+		var first string
+		if first, err = reviewedFirstDisk(ctx, job); err == nil {
+			m, err = o.planSpec(ctx, d, archive, job.Options.Spec, first)
+		}
 	default:
 		m, err = o.planNetworks(ctx, d, archive, job.Options.Networks)
 	}
@@ -95,7 +98,7 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	if err != nil {
 		return nil, err
 	}
-	plan.Spec, plan.Verdict = m.spec, m.verdict()
+	plan.Spec, plan.Verdict, plan.FirstDisk = m.spec, m.verdict(), m.images[0].name
 	actions, changes := splitNotes(m.notes())
 	for _, l := range actions {
 		plan.Actions = append(plan.Actions, l.What+": "+l.Why)

@@ -183,7 +183,8 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		}
 		size := k.SizeBytes
 		if from.source != "" {
-			found, err := diskimage.Inspect(ctx, from.source, diskimage.Options{Format: from.format, Member: from.member})
+			options := diskimage.Options{Format: from.format, Member: from.member}
+			found, err := diskimage.Inspect(ctx, from.source, options)
 			switch {
 			case errors.Is(err, diskimage.ErrPacked) && size > 0:
 				// The description knows what is not to be seen from outside.
@@ -191,6 +192,9 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 				return fmt.Errorf("disk %s: %w", k.Name, err)
 			default:
 				size, k.PhysicalBlock = found.SizeBytes, cmp.Or(k.PhysicalBlock, found.PhysicalBlock)
+			}
+			if err := diskimage.CheckLatest(from.source, options); err != nil {
+				return fmt.Errorf("disk %s: %s: %w", k.Name, from.source, err)
 			}
 			for _, n := range found.Notes {
 				m.leave("disk "+k.Name, "%s", n)

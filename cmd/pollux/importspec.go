@@ -45,7 +45,7 @@ func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive str
 }
 
 // planSpec plans for a guest that the user has specified, so that the advice and the changes to its disks suit that guest.
-func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *pact.Spec) (*move, error) {
+func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *pact.Spec, firstDisk string) (*move, error) {
 	o.firmware, o.identity, o.macs = s.Firmware, s.Identity, map[string]string{}
 	o.settings.spec, o.given = *s, func(flag string) bool { return slices.Contains([]string{"os", "cdrom", "secure-boot", "tpm"}, flag) }
 	if len(s.Disks) > 0 {
@@ -68,11 +68,9 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(pact.NICVirtio))
 	}
 	m, err := o.plan(ctx, d, archive)
-	if err == nil && len(s.Disks) > 0 { // another firmware or system may have put another disk first
-		if i := slices.IndexFunc(m.spec.Disks, func(k pact.DiskSpec) bool { return k.SizeBytes == s.Disks[0].SizeBytes }); i > 0 {
-			o.bootDisk = m.images[i].name
-			m, err = o.plan(ctx, d, archive)
-		}
+	if err == nil && firstDisk != "" && m.images[0].name != firstDisk { // another firmware or system has put another disk first
+		o.bootDisk = firstDisk
+		m, err = o.plan(ctx, d, archive)
 	}
 	if err != nil {
 		return nil, err

@@ -54,16 +54,16 @@ type Import struct {
 func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import, error) {
 	i, err := l.Find(name)
 	if err != nil {
-		return nil, refuse("%w", err)
+		return nil, refusal.Errorf("%w", err)
 	}
 	if i.Kind == images.ISO {
-		return nil, refuse("%s is an ISO image: create a guest with it in the CD-ROM drive", name)
+		return nil, refusal.Errorf("%s is an ISO image: create a guest with it in the CD-ROM drive", name)
 	}
 	if present, _, _ := l.has(i); !present {
-		return nil, refuse("%s is not on %s: import it at the host that it was uploaded to (%s)", name, l.p.Config.Name, cmp.Or(plain.Some(i.Hosts, 4), "no copy is left"))
+		return nil, refusal.Errorf("%s is not on %s: import it at the host that it was uploaded to (%s)", name, l.p.Config.Name, cmp.Or(plain.Some(i.Hosts, 4), "no copy is left"))
 	}
 	if !l.cleaned.Load() {
-		return nil, refuse("the daemon of %s is still starting: try again", l.p.Config.Name)
+		return nil, refusal.Errorf("the daemon of %s is still starting: try again", l.p.Config.Name)
 	}
 	m := &Import{l: l, image: i, guest: guest, job: images.ImportJob{
 		Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges, Unconfined: l.p.Config.DataPlane.Confine == link.ConfineOff,
@@ -71,17 +71,17 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil // until level 5
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
-			return nil, refusal.At("virtio_win", refuse("%w. Upload the driver ISO to this host", err))
+			return nil, refusal.At("virtio_win", refusal.Errorf("%w. Upload the driver ISO to this host", err))
 		}
 	}
 	if m.job.Describe = guest == ""; m.job.Describe {
 		return m, nil
 	}
 	if _, err := os.Lstat(m.staging()); err == nil {
-		return nil, refusal.At("guest", refuse("an import of %s is already running", guest))
+		return nil, refusal.At("guest", refusal.Errorf("an import of %s is already running", guest))
 	}
 	if left, _ := os.ReadDir(l.p.Config.GuestDir(guest)); len(left) > 0 { // a missing directory is the normal case
-		return nil, refusal.At("guest", refuse("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest)))
+		return nil, refusal.At("guest", refusal.Errorf("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest)))
 	}
 	return m, nil
 }
@@ -113,7 +113,7 @@ func (m *Import) convertTime() time.Duration {
 // Convert writes the disks, moves them to the guest's directory and calls create. Unless keep then says otherwise, an error removes them.
 func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport), create func(*images.ImportPlan) (keep bool, err error)) error {
 	if err := os.Mkdir(m.staging(), 0o700); errors.Is(err, fs.ErrExist) {
-		return refuse("an import of %s is already running", m.guest)
+		return refusal.Errorf("an import of %s is already running", m.guest)
 	} else if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 		return err
 	}
 	if _, exists := m.l.p.Node.Guest(m.guest); exists {
-		return refuse("a guest %s was created meanwhile", m.guest)
+		return refusal.Errorf("a guest %s was created meanwhile", m.guest)
 	}
 	if err := m.adoptVolumes(disks); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 // run starts the importer, which gets a hard link to the image in a directory of its own. So it sees the image's name and no neighboring
 // files, and the image can be deleted meanwhile.
 func (m *Import) run(ctx context.Context, target string, limit time.Duration, progress func(images.ImportReport)) (*images.ImportPlan, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, refuse("reading %s timed out after %v: check the host's storage, or use `pollux guest import`", m.image.Name, limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, refusal.Errorf("reading %s timed out after %v: check the host's storage, or use `pollux guest import`", m.image.Name, limit))
 	defer cancel()
 	dir, err := os.MkdirTemp(m.l.p.Config.LibraryDir(), importPrefix)
 	if err != nil {
@@ -191,11 +191,11 @@ func (m *Import) run(ctx context.Context, target string, limit time.Duration, pr
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case last.Error != "":
-		return nil, refuse("%s", strings.ReplaceAll(last.Error, dir+"/", ""))
+		return nil, refusal.Errorf("%s", strings.ReplaceAll(last.Error, dir+"/", ""))
 	case err != nil || last.Plan == nil:
 		return nil, fmt.Errorf("the importer ended without a result (%s): %s", cmd.ProcessState, plain.Short(stderr.String(), 300))
 	case namesHostFiles(last.Plan.Spec):
-		return nil, refuse("%s names a file of the host, which an uploaded image must not do", m.image.Name)
+		return nil, refusal.Errorf("%s names a file of the host, which an uploaded image must not do", m.image.Name)
 	}
 	return last.Plan, nil
 }

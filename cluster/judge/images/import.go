@@ -22,6 +22,8 @@ type ImportOptions struct {
 	VirtioWin string `json:"virtio_win,omitempty"`
 	// Spec is the guest to create: that of a dry run, edited. It replaces all options but VirtioWin. Its first disks are the image's.
 	Spec *pact.Spec `json:"spec,omitempty"`
+	// FirstDisk, with Spec, is that of the dry run's plan. It keeps disks of equal size in the reviewed order.
+	FirstDisk string `json:"first_disk,omitempty"`
 }
 
 // ImportCommand is the hidden command that runs an ImportJob. The daemon parses no image itself.
@@ -60,6 +62,8 @@ type ImportReport struct {
 // ImportPlan is the guest that an import creates.
 type ImportPlan struct {
 	Spec pact.Spec `json:"spec"`
+	// FirstDisk is the source VM's name for the first disk of Spec. The others follow in the source's order.
+	FirstDisk string `json:"first_disk,omitempty"`
 	// SourceNetworks has the network of each NIC of the source VM.
 	SourceNetworks []string `json:"source_networks"`
 	// Verdict says whether the guest should boot, and Actions what the user must do.

@@ -32,7 +32,7 @@ type importReview struct {
 func newImportEditor(source images.ImportPlan, q url.Values) *importEditor {
 	e := &importEditor{source: source}
 	e.editor = editor{q: q, wrong: faults{}, base: source.Spec, restrict: e.limits}
-	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks}) // it came as JSON
+	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks, FirstDisk: source.FirstDisk}) // it came as JSON
 	e.page.Hidden = map[string]string{"source": string(text)}
 	return e
 }
@@ -143,7 +143,7 @@ func (e *importEditor) submit(v *visit) (begun bool, err error) {
 		return false, err
 	}
 	guest := e.createRequest()
-	r := console.ImportImageRequest{Guest: guest.Name, Start: guest.Start, ImportOptions: images.ImportOptions{Spec: &guest.Spec, VirtioWin: drivers}}
+	r := console.ImportImageRequest{Guest: guest.Name, Start: guest.Start, ImportOptions: images.ImportOptions{Spec: &guest.Spec, VirtioWin: drivers, FirstDisk: e.source.FirstDisk}}
 	token, confirmed := e.confirms(r)
 	r.DryRun = !confirmed
 	var plan console.ImageImport

@@ -1,6 +1,7 @@
 package diskimage
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -109,6 +110,8 @@ type Prepared struct {
 	path string // as it was asked for
 	from *source
 	to   *target
+	// original is the state of the image's files before the copy. from may be a file that was unpacked from them.
+	original stamps
 }
 
 // Prepare does what takes time of an Import. Where its result is closed without a Commit, the next Prepare
@@ -123,18 +126,33 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 	if err != nil {
 		return nil, err
 	}
+	original := s.stamp()
+	if err := s.checkLatest(); err != nil {
+		s.Close()
+		return nil, err
+	}
 	t, err := openTarget(path, o.Replace, s.identity(), s.is)
 	if err != nil {
 		s.Close()
 		return nil, err
 	}
-	p := &Prepared{path: path, from: s, to: t}
-	if err := t.withinBudget(ctx, o, p.read); err != nil {
+	p := &Prepared{path: path, from: s, to: t, original: original}
+	err = t.withinBudget(ctx, o, p.read)
+	if err = cmp.Or(p.checkUnchanged(), err); err != nil { // a change may be why the image could not be read
 		err = t.abandon(err)
 		p.Close()
 		return nil, err
 	}
 	return p, nil
+}
+
+// checkUnchanged gives up the copy if the image was written since it was opened.
+func (p *Prepared) checkUnchanged() error {
+	err := p.original.check()
+	if err != nil {
+		p.to.note.Done = 0
+	}
+	return err
 }
 
 func (p *Prepared) read(ctx context.Context, o Options) error {
@@ -208,6 +226,9 @@ func (p *Prepared) Abandon(why error) error {
 
 // Commit gives the disk its name.
 func (p *Prepared) Commit() (Info, error) {
+	if err := p.checkUnchanged(); err != nil {
+		return Info{}, p.to.abandon(err)
+	}
 	if err := p.to.finish(); err != nil {
 		return Info{}, err
 	}
@@ -255,25 +276,26 @@ func (s *source) identity() string {
 		Path     string
 		Size     int64
 		Modified int64
+		Changed  int64 // programs that copy files restore their modification time
 	}
 	st, err := s.file.Stat()
 	path, errAbs := filepath.Abs(s.file.Name())
 	if err != nil || errAbs != nil {
 		return ""
 	}
-	parts := []part{{path, st.Size(), st.ModTime().UnixNano()}}
+	parts := []part{{path, st.Size(), st.ModTime().UnixNano(), changeTime(st)}}
 	for _, name := range s.extents {
 		if st, err = s.extent(name); err != nil {
 			return ""
 		}
-		parts = append(parts, part{name, st.Size(), st.ModTime().UnixNano()})
+		parts = append(parts, part{name, st.Size(), st.ModTime().UnixNano(), changeTime(st)})
 	}
 	if s.backup != nil {
 		for _, f := range s.backup.Files() {
 			if st, err = f.Stat(); err != nil {
 				return ""
 			}
-			parts = append(parts, part{f.Name(), st.Size(), st.ModTime().UnixNano()})
+			parts = append(parts, part{f.Name(), st.Size(), st.ModTime().UnixNano(), changeTime(st)})
 		}
 	}
 	b, err := json.Marshal(struct {

@@ -175,9 +175,9 @@ const vdiSignature = 0xbeda107f
 
 func vdi(h []byte) (content, error) {
 	const difference = 4
-	c := content{format: VDI, size: int64(le.Uint64(h[368:]))}
+	c := content{format: VDI, size: int64(le.Uint64(h[368:])), id: string(h[392:408])}
 	if le.Uint32(h[76:]) == difference {
-		c.backing = "a snapshot's base"
+		c.backing, c.parentID = "a snapshot's base", string(h[424:440])
 	}
 	if n := le.Uint32(h[360:]); n != SectorBytes {
 		return c, damaged("sectors of %d bytes", n)
@@ -198,14 +198,17 @@ func vhdFixed(footer []byte, at int64) (content, bool) {
 		return content{}, false
 	}
 	size := int64(be.Uint64(footer[48:]))
-	return content{format: VHD, size: size, direct: true}, size > 0 && size <= at
+	return content{format: VHD, size: size, direct: true, id: string(footer[68:84]), suspended: footer[84] != 0}, size > 0 && size <= at
 }
 
 func vhdDynamic(r io.ReaderAt, h []byte, size int64) (content, error) {
 	// The size is what the footer says. The geometry beside it is smaller where VirtualBox made the image.
-	c := content{format: VHD, size: int64(be.Uint64(h[48:]))}
+	c := content{format: VHD, size: int64(be.Uint64(h[48:])), id: string(h[68:84]), suspended: h[84] != 0}
 	if be.Uint32(h[60:]) == vhdDifference {
 		c.backing = "a snapshot's base"
+		if dynamic, err := header(r, int64(be.Uint64(h[16:])), 56); err == nil { // such an image is refused anyway
+			c.parentID = string(dynamic[40:])
+		}
 	}
 	footer, err := header(r, (size-1)/SectorBytes*SectorBytes, len(vhdCookie))
 	if err == nil && string(footer) != vhdCookie {

@@ -20,6 +20,8 @@ type content struct {
 	sectorBytes   int    // of the machine that it comes from; 0: not said
 	physicalBlock uint32 // 0: the format does not say
 	backing       string // the image that holds what is not in this one
+	id, parentID  string // of the image and of backing, where the format refers to that by a UUID
+	suspended     bool   // its VM is in a saved state
 	external      string // the file that holds the data
 	encrypted     bool
 	snapshots     int      // that are kept inside

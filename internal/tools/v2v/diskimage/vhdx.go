@@ -1,7 +1,11 @@
 package diskimage
 
 import (
+	"cmp"
 	"io"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // The identifiers of MS-VHDX, as their bytes lie in the file.
@@ -11,6 +15,7 @@ const (
 	vhdxDiskSize       = "\x24\x42\xa5\x2f\x1b\xcd\x76\x48\xb2\x11\x5d\xbe\xd8\x3b\xf4\xb8"
 	vhdxLogicalSector  = "\x1d\xbf\x41\x81\x6f\xa9\x09\x47\xba\x47\xf2\x33\xa8\xfa\xab\x5f"
 	vhdxPhysicalSector = "\xc7\x48\xa3\xcd\x5d\x44\x71\x44\x9c\xc9\xe9\x88\x52\x51\xc5\x56"
+	vhdxParentLocator  = "\x2d\x5f\xd3\xa8\x0b\xb3\x4d\x45\xab\xf7\xd3\xd8\x48\x34\xab\x0c"
 )
 
 const (
@@ -63,6 +68,9 @@ func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 	const hasParent = 2
 	switch id {
 	case vhdxParameters, vhdxDiskSize, vhdxLogicalSector, vhdxPhysicalSector:
+	case vhdxParentLocator:
+		c.backing = cmp.Or(vhdxParentPath(r, at), c.backing)
+		return nil
 	default:
 		return nil
 	}
@@ -73,7 +81,7 @@ func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 	switch id {
 	case vhdxParameters:
 		if le.Uint32(b[4:])&hasParent != 0 {
-			c.backing = "a checkpoint's base"
+			c.backing = cmp.Or(c.backing, "a checkpoint's base")
 		}
 	case vhdxDiskSize:
 		c.size = int64(le.Uint64(b))
@@ -83,4 +91,25 @@ func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 		c.sectorBytes = int(le.Uint32(b))
 	}
 	return nil
+}
+
+// vhdxParentPath returns a path from the parent locator at an offset; "": it has no readable one.
+func vhdxParentPath(r io.ReaderAt, at int64) string {
+	const headerBytes, entryBytes, maxEntries = 20, 12, 16
+	text := func(offset uint32, n uint16) string {
+		b, _ := header(r, at+int64(offset), int(n))
+		b, _ = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder().Bytes(b)
+		return string(b)
+	}
+	h, err := header(r, at, headerBytes)
+	if err != nil {
+		return ""
+	}
+	for i := range int64(min(le.Uint16(h[18:]), maxEntries)) {
+		e, err := header(r, at+headerBytes+i*entryBytes, entryBytes)
+		if err == nil && strings.HasSuffix(text(le.Uint32(e), le.Uint16(e[8:])), "_path") { // relative_path, volume_path or absolute_win32_path
+			return text(le.Uint32(e[4:]), le.Uint16(e[10:]))
+		}
+	}
+	return ""
 }

@@ -26,6 +26,7 @@ func vmdkSparse(r io.ReaderAt, h []byte, size int64) (content, error) {
 		return c, fmt.Errorf("%w: it is one extent of a split disk. Import the small .vmdk descriptor file in the same directory", ErrForeign)
 	}
 	d, err := vmdkDescriptor(io.NewSectionReader(r, int64(at)*SectorBytes, int64(n)*SectorBytes))
+	c.id, c.parentID = d.id, d.parentID
 	if c.backing = d.backing; err != nil || c.backing != "" {
 		return c, err
 	}
@@ -100,10 +101,18 @@ func vmdkDescriptor(r *io.SectionReader) (content, error) {
 	if m := vmdkHint.FindSubmatch(text); m != nil {
 		c.backing = string(m[1])
 	}
+	for _, m := range vmdkUUID.FindAllSubmatch(text, -1) {
+		if string(m[1]) == "image" {
+			c.id = string(m[2])
+		} else if c.backing != "" {
+			c.parentID = string(m[2])
+		}
+	}
 	return c, nil
 }
 
 var (
 	vmdkParent = regexp.MustCompile(`(?i)parentCID\s*=\s*"?([0-9a-f]+)`)
+	vmdkUUID   = regexp.MustCompile(`ddb\.uuid\.(image|parent)\s*=\s*"([^"]+)"`) // VirtualBox's
 	vmdkHint   = regexp.MustCompile(`(?i)parentFileNameHint\s*=\s*"?([^"\r\n]*)`)
 )

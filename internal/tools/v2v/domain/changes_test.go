@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"errors"
 	"flag"
 	"strings"
 	"testing"
@@ -96,12 +97,24 @@ func TestUSBDevicesAreTold(t *testing.T) {
 	}
 }
 
-// What a machine has in its memory and not on its disks, or reads from its hypervisor, is gone.
+func TestAVMThatWasNotShutDownIsRefused(t *testing.T) {
+	for text, want := range map[string]error{
+		"memSize = \"1024\"\ncheckpoint.vmState = \"records-1.vmss\"\n":             ErrNotShutDown,
+		"memSize = \"1024\"\ncleanShutdown = \"FALSE\"\n":                           ErrNotShutDown,
+		"memSize = \"1024\"\ncleanShutdown = \"TRUE\"\ncheckpoint.vmState = \"\"\n": nil,
+		"memory: 1024\nlock: suspended\n":                                           ErrNotShutDown,
+		"memory: 1024\n[monday]\nvmstate: local:vm-1-state-monday\n":                nil,
+	} {
+		if _, err := Parse([]byte(text), Options{}); !errors.Is(err, want) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+// What a machine reads from its hypervisor is gone.
 func TestWhatIsNotOnDisks(t *testing.T) {
 	for text, what := range map[string]string{
-		"memSize = \"1024\"\ncheckpoint.vmState = \"records-1.vmss\"\n": "suspended VM",
-		"memSize = \"1024\"\nguestinfo.userdata = \"I2Nsb3Vk\"\n":       "guestinfo.userdata",
-		"memory: 1024\nlock: suspended\n":                               "suspended VM",
+		"memSize = \"1024\"\nguestinfo.userdata = \"I2Nsb3Vk\"\n": "guestinfo.userdata",
 	} {
 		if d := parse(t, text); about(d, what) == "" {
 			t.Errorf("nothing is said of the %s: %v", what, d.Left)

@@ -107,6 +107,11 @@ type Left struct {
 // ErrDescription says that a description can't be understood.
 var ErrDescription = errors.New("invalid VM definition")
 
+// ErrNotShutDown says that the description is of a running or suspended VM, whose disks lack what is in its memory.
+var ErrNotShutDown = errors.New("the source VM was not shut down")
+
+var errSuspended = fmt.Errorf("%w: it is suspended. Resume it and shut it down", ErrNotShutDown)
+
 const (
 	maxCPUs    = 1 << 16 // what can be a count at all; the guest's own limit is lower
 	maxDevices = 256
@@ -253,7 +258,7 @@ func (d *Domain) leave(what, why string, a ...any) {
 		d.more++
 		return
 	}
-	d.Left = append(d.Left, Left{What: short(what), Why: fmt.Sprintf(why, a...), Action: why == asleep})
+	d.Left = append(d.Left, Left{What: short(what), Why: fmt.Sprintf(why, a...)})
 }
 
 // short bounds what a description says of itself. The cut never leaves half a character.

@@ -63,8 +63,8 @@ func (d *Domain) readProxmox(text []byte) error {
 	if _, o := options(s.get("efidisk0")); d.Firmware {
 		d.SecureBoot = oneOf(o["pre-enrolled-keys"], "1", "yes", "on", "true")
 	}
-	if s.get("lock") == "suspended" || s.get("vmstate") != "" {
-		d.leave("suspended VM", asleep)
+	if oneOf(s.get("lock"), "suspended", "suspending") || s.get("vmstate") != "" {
+		return errSuspended
 	}
 	for _, name := range devices(s, "usb", "hostpci") {
 		first, o := options(s.get(name))

@@ -48,6 +48,13 @@ func (d *Domain) readVMX(text []byte) error {
 	if s.has("encryption.data") && !s.has("memSize") {
 		return fmt.Errorf("%w: the VM is encrypted: decrypt it in VMware (Settings, Options, Access Control)", ErrDescription)
 	}
+	if s.get("checkpoint.vmState") != "" {
+		return errSuspended
+	}
+	if oneOf(s.get("cleanShutdown"), "false") {
+		return fmt.Errorf("%w: it is running or has crashed. Shut it down, and copy its files again if these are copies. "+
+			"To import the crash-consistent disks of a VM that can't be started, remove the line cleanShutdown", ErrNotShutDown)
+	}
 	if strings.HasPrefix(os, "arm") || strings.Contains(os, "arm64") {
 		return checkArch("arm64")
 	}
@@ -122,9 +129,6 @@ func (d *Domain) vmxHabits(s *settings) {
 	if s.on("vtpm.present") || s.get("managedVM.autoAddVTPM") != "" {
 		d.newTPM("TPM")
 	}
-	if s.get("checkpoint.vmState") != "" {
-		d.leave("suspended VM", asleep)
-	}
 	for _, key := range []string{"userdata", "metadata", "vendordata", "ovfEnv"} {
 		if s.get("guestinfo."+key) != "" {
 			d.leave("guestinfo."+key, noChoices)
@@ -165,8 +169,6 @@ func usbName(text string) string {
 	}
 	return text
 }
-
-const asleep = "it was not shut down: its memory is lost, and its disks are only crash-consistent. Resume the source VM and shut it down"
 
 func (d *Domain) vmxDisk(s *settings, name string) {
 	defer s.skipDevice(name)
