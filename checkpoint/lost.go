@@ -2,8 +2,9 @@ package checkpoint
 
 import (
 	"maps"
-	"runtime/debug"
 	"slices"
+
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 )
 
 // Lose says that a page of the image is of no use: it can't be read, or does not hold what it should. Deltas to it are
@@ -30,23 +31,8 @@ type replacer interface {
 	Replace(index int, data []byte) error
 }
 
-// readPage copies a page of an image; false: it can't be read.
-func readPage(into []byte, image Base, index uint32) (ok bool) {
-	old := debug.SetPanicOnFault(true)
-	defer func() {
-		debug.SetPanicOnFault(old)
-		if r := recover(); r != nil {
-			mustBeFault(r)
-			ok = false
-		}
-	}()
-	copy(into, image.Page(int(index)))
-	return true
-}
-
-// mustBeFault panics again with anything but a memory fault.
-func mustBeFault(recovered any) {
-	if _, fault := recovered.(interface{ Addr() uintptr }); !fault {
-		panic(recovered)
-	}
+// ReadPage copies a page of an image. It returns false if the page is damaged.
+func ReadPage(into []byte, image Base, index uint32) bool {
+	page := image.Page(int(index))
+	return !memfault.Catch(func() { copy(into, page) }).In(page)
 }

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"sort"
+
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 )
 
 // patchBatch is one frame of patches on the replica.
@@ -82,20 +83,18 @@ func checkBases(image Base, patches []stagedPatch) {
 // eachBase calls use for the patches whose base matches. It returns the pages at which that met a memory fault, and marks them as lost.
 func eachBase(image Base, patches []stagedPatch, use func(*stagedPatch, *pageBytes)) (damaged []uint32) {
 	i := 0
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil {
-			mustBeFault(r)
-			patches[i].base = baseLost
-			damaged = append(eachBase(image, patches[i+1:], use), patches[i].page)
+	fault := memfault.Catch(func() {
+		for ; i < len(patches); i++ {
+			if p := &patches[i]; p.base == baseMatches {
+				use(p, (*pageBytes)(image.Page(int(p.page))))
+			}
 		}
-	}()
-	for ; i < len(patches); i++ {
-		if p := &patches[i]; p.base == baseMatches {
-			use(p, (*pageBytes)(image.Page(int(p.page))))
-		}
+	})
+	if fault == memfault.None || !fault.In(image.Page(int(patches[i].page))) {
+		return nil
 	}
-	return nil
+	patches[i].base = baseLost
+	return append(eachBase(image, patches[i+1:], use), patches[i].page)
 }
 
 // finishChecks waits for the checks. A page with a wrong base is lost until the primary sends it whole.

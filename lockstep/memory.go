@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"go.uber.org/zap"
@@ -157,7 +156,6 @@ func (m *memorySync) pagesLost() {
 
 // run does the slow parts for as long as a stream lasts: it switches dirty logging, and copies. The mutex is not held.
 func (m *memorySync) run(s *stream) {
-	debug.SetPanicOnFault(true) // an unreadable page must not end the process
 	for {
 		m.e.twin.relaxLogging()
 		c, err := m.startCopy()

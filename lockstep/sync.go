@@ -2,7 +2,6 @@ package lockstep
 
 import (
 	"errors"
-	"runtime/debug"
 
 	"go.uber.org/zap"
 
@@ -11,7 +10,6 @@ import (
 
 // synchronize is the goroutine that copies the guest to a replica, until everything has been sent or the stream ends.
 func (t *twin) synchronize(s *stream, f *fill.Fill) {
-	debug.SetPanicOnFault(true) // a page that the hardware can't read must not end the process
 	go f.Settle()
 	var buf []byte
 	var pauses bool // the replica supports DigestFlow

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime/debug"
 	"slices"
 
 	"go.uber.org/zap"
@@ -30,10 +29,10 @@ func (x *session) copies(m *checkpoint.PagesWanted) error {
 		answer := &checkpoint.PageCopy{Page: p, Epoch: s.image.Epoch}
 		if whole && s.image.Epoch >= m.Epoch && !slices.Contains(lost, p) {
 			data := make([]byte, checkpoint.PageSize)
-			if err := readPage(data, s.cfg.RAM, p); err == nil {
+			if checkpoint.ReadPage(data, s.cfg.RAM, p) {
 				answer.Data = data
 			} else {
-				s.log.Error("a page that the primary needs can't be read here either", zap.Uint32("page", p), zap.Error(err))
+				s.log.Error("a page that the primary needs can't be read here either", zap.Uint32("page", p))
 				s.LosePage(p)
 			}
 		}
@@ -42,22 +41,6 @@ func (x *session) copies(m *checkpoint.PagesWanted) error {
 			return err
 		}
 	}
-	return nil
-}
-
-// readPage copies a page of the image that may be damaged.
-func readPage(into []byte, image checkpoint.Base, page uint32) (err error) {
-	old := debug.SetPanicOnFault(true)
-	defer func() {
-		debug.SetPanicOnFault(old)
-		if r := recover(); r != nil {
-			if _, fault := r.(interface{ Addr() uintptr }); !fault {
-				panic(r)
-			}
-			err = errUnreadable
-		}
-	}()
-	copy(into, image.Page(int(page)))
 	return nil
 }
 
@@ -195,8 +178,8 @@ func (s *Side) pageSum(buf []byte, page uint32) (uint64, error) {
 			return checkpoint.ZeroPageSum, nil
 		}
 	}
-	if err := readPage(buf, s.cfg.RAM, page); err != nil {
-		return 0, err
+	if !checkpoint.ReadPage(buf, s.cfg.RAM, page) {
+		return 0, errUnreadable
 	}
 	return checkpoint.PageSum(buf), nil
 }

@@ -3,11 +3,11 @@ package vmm
 import (
 	"fmt"
 	"math/bits"
-	"runtime/debug"
 	"slices"
 	"sync/atomic"
 
 	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -101,24 +101,15 @@ const minPageWorkers = 4
 
 func (j *pageJob) pending() bool { return j != nil && j.next.Load() < j.chunks }
 
-// run takes chunks until none is left. A damaged page must not kill the process: the fault is a panic that ends here.
+// run takes chunks until none is left, or a page is damaged.
 func (j *pageJob) run(ram []byte) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil {
-			f, ok := r.(interface{ Addr() uintptr })
-			if !ok {
-				panic(r)
-			}
-			off, ok := offsetIn(ram, uint64(f.Addr()))
-			if !ok {
-				panic(r)
-			}
-			j.fault.Store(int64(off) + 1)
+	fault := memfault.Catch(func() {
+		for i := j.next.Add(1); i <= j.chunks; i = j.next.Add(1) {
+			j.work(j.capture, ram, int(i-1))
 		}
-	}()
-	for i := j.next.Add(1); i <= j.chunks; i = j.next.Add(1) {
-		j.work(j.capture, ram, int(i-1))
+	})
+	if fault != memfault.None {
+		j.fault.Store(int64(fault.Offset(ram)) + 1)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
 
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
@@ -81,16 +81,13 @@ func (m *Machine) Dump(f DumpFile) error {
 
 // dumpPages writes the next few pages from an index on and returns where to go on.
 func (m *Machine) dumpPages(f DumpFile, from int, offsets []uint64) (next int, err error) {
-	old := debug.SetPanicOnFault(true)
-	defer debug.SetPanicOnFault(old)
-	defer func() {
-		if r := recover(); r != nil {
-			if _, fault := r.(interface{ Addr() uintptr }); !fault {
-				panic(r)
-			}
-			err = fmt.Errorf("dump the pages from %d on: %w", from, ErrMemoryFault)
-		}
-	}()
+	if memfault.Catch(func() { next, err = m.writePages(f, from, offsets) }).In(m.ram.Bytes()) {
+		return from, fmt.Errorf("dump the pages from %d on: %w", from, ErrMemoryFault)
+	}
+	return next, err
+}
+
+func (m *Machine) writePages(f DumpFile, from int, offsets []uint64) (next int, err error) {
 	start, end, err := m.ram.Populated(from, dumpPiece)
 	if err != nil {
 		return m.ram.Pages(), err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 )
 
 const (
@@ -98,26 +99,21 @@ func (f *Fill) copyPages() (did bool, err error) {
 	}
 	// The guest may have written to a hole that was found earlier, before the page was watched: look again.
 	f.hole, f.used = pageRun{}, pageRun{}
-	page := 0
-	defer func() {
-		if r := recover(); r != nil {
-			if _, bad := r.(interface{ Addr() uintptr }); !bad {
-				panic(r)
-			}
-			err = &UnreadablePage{page}
-		}
-	}()
 	var copies [chunkPages]checkpoint.Page
-	for i := range pages {
-		page = pages[i]
-		data := f.content(page)
-		if data != nil {
-			at := len(slab)
-			slab = slab[:at+len(data)]
-			bulkcopy.Page(slab[at:], data)
-			data = slab[at:len(slab):len(slab)]
+	fault := memfault.Catch(func() {
+		for i, page := range pages {
+			data := f.content(page)
+			if data != nil {
+				at := len(slab)
+				slab = slab[:at+len(data)]
+				bulkcopy.Page(slab[at:], data)
+				data = slab[at:len(slab):len(slab)]
+			}
+			copies[i] = background(page, data)
 		}
-		copies[i] = background(page, data)
+	})
+	if fault != memfault.None {
+		return false, &UnreadablePage{fault.Offset(f.ram.Bytes()) / checkpoint.PageSize}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,7 +123,7 @@ func (f *Fill) copyPages() (did bool, err error) {
 	for _, c := range copies[:len(pages)] {
 		f.pages.remove(int(c.Index))
 	}
-	f.cursor = page + 1
+	f.cursor = pages[len(pages)-1] + 1
 	f.copied.List, f.copied.slab = append(f.copied.List, copies[:len(pages)]...), slab
 	return true, nil
 }

@@ -129,12 +129,12 @@ func (r *RAM) Rewind(written, changed *PageSet) error {
 	for p := range changed.Pages() {
 		if !b.copies.Has(p) {
 			stale.add(p)
-		} else if !written.Has(p) && guardedCopy(r.Page(p), r.Image().Page(p)) != 0 {
+		} else if !written.Has(p) && !copyPage(r.Page(p), r.Image().Page(p)) {
 			return fmt.Errorf("page %d: %w", p, ErrDamaged)
 		}
 	}
 	for p := range written.Pages() {
-		if b.copies.Has(p) && guardedCopy(r.Page(p), r.Image().Page(p)) != 0 {
+		if b.copies.Has(p) && !copyPage(r.Page(p), r.Image().Page(p)) {
 			return fmt.Errorf("page %d: %w", p, ErrDamaged)
 		}
 	}
@@ -171,7 +171,7 @@ func (s *runs) end() error {
 // Rewind. After an error the Image is of no use.
 func (r *RAM) Merge(written *PageSet) error {
 	for p := range written.Pages() {
-		if guardedCopy(r.Image().Page(p), r.Page(p)) != 0 {
+		if !copyPage(r.Image().Page(p), r.Page(p)) {
 			return fmt.Errorf("page %d: %w", p, ErrDamaged)
 		}
 	}

@@ -70,7 +70,7 @@ func (r *RAM) clearHealed(off, n uint64) error {
 	}
 	for p := range r.healed {
 		if at := uint64(p) * PageSize; at >= off && at < off+n {
-			if guardedCopy(r.Image().Page(p), zeros) == 0 {
+			if copyPage(r.Image().Page(p), zeros) {
 				continue
 			}
 			if err := r.replace(p, zeros); err != nil { // it is damaged again

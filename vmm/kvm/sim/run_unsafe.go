@@ -3,11 +3,12 @@ package sim
 import (
 	"fmt"
 	"os"
-	"runtime/debug"
 	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 )
 
 // Layout of struct kvm_run, and its exit reasons.
@@ -34,17 +35,23 @@ type deviceRead struct{}
 
 // run is KVM_RUN. The VM is locked.
 func (c *vcpu) run() (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	fault := memfault.Catch(func() { err = c.execute() })
+	if fault == memfault.None {
+		return err
+	}
+	addr, ok := c.vm.guestAddress(uintptr(fault)) // SIGBUS on a poisoned page
+	if !ok {
+		panic(fmt.Sprintf("memory error at %#x, outside of the guest's RAM", uintptr(fault)))
+	}
+	le.PutUint64(c.exit(exitMemoryFault)[8:], addr&^(pageSize-1))
+	return unix.EHWPOISON
+}
+
+// execute runs instructions until the next exit.
+func (c *vcpu) execute() (err error) {
 	defer func() {
 		switch p := recover().(type) {
 		case nil, deviceRead:
-		case interface{ Addr() uintptr }: // SIGBUS on a poisoned page
-			addr, ok := c.vm.guestAddress(p.Addr())
-			if !ok {
-				panic(p)
-			}
-			le.PutUint64(c.exit(exitMemoryFault)[8:], addr&^(pageSize-1))
-			err = unix.EHWPOISON
 		default:
 			panic(p)
 		}

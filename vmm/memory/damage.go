@@ -3,10 +3,9 @@ package memory
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
-	"unsafe"
 
 	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
+	"github.com/pollux-ha/pollux/internal/base/memfault"
 )
 
 // ErrDamaged says that a page can't be read any more, and that nobody has mended it.
@@ -19,8 +18,9 @@ func (r *RAM) Contains(gpa, n uint64) bool {
 }
 
 // OnDamage sets the function that mends a page which an access has found damaged. fn returns once the page holds its
-// old content again, or with an error if it never will. The access then goes on, or fails with ErrDamaged. Without it
-// such an access ends the process. It is set before the RAM is used.
+// old content again, or with an error if it never will. The access then goes on, or fails with ErrDamaged. A fault on an
+// unknown page ends the process, because a checkpoint could hold what was half copied. Without fn every fault is ErrDamaged. It is set before
+// a guest uses the RAM.
 func (r *RAM) OnDamage(fn func(page int) error) { r.mend = fn }
 
 // NoteDamage takes note of a page that can't be read, until Mend, Replace or a discard puts another in its place, and
@@ -44,7 +44,7 @@ func (r *RAM) NoteDamage(page int) (damaged, fresh bool) {
 }
 
 // Readable reports whether a page can be read, by reading a byte of it.
-func (r *RAM) Readable(page int) bool { return guardedLoad(&r.mem[page*PageSize]) == 0 }
+func (r *RAM) Readable(page int) bool { return !guardedLoad(&r.mem[page*PageSize]).In(r.mem) }
 
 // WasDamaged says that a page is noted as damaged, or has been replaced at some time.
 func (r *RAM) WasDamaged(page int) bool {
@@ -78,7 +78,7 @@ func (r *RAM) IsDirty(page int) bool { return r.dirty.has(page) }
 
 // Try copies a page of the Image into p, or says with ErrDamaged that it can't be read. It mends nothing.
 func (r *RAM) Try(page int, p []byte) error {
-	if guardedCopy(p, r.Image().Page(page)) != 0 {
+	if src := r.Image().Page(page); guardedCopy(p, src).In(src) {
 		return fmt.Errorf("page %d: %w", page, ErrDamaged)
 	}
 	return nil
@@ -101,8 +101,8 @@ func (r *RAM) Access(gpa uint64, p []byte, write bool) error {
 	return nil
 }
 
-func (r *RAM) failed(fault uintptr) error {
-	if fault == 0 {
+func (r *RAM) failed(fault memfault.Address) error {
+	if fault == memfault.None {
 		return nil
 	}
 	return fmt.Errorf("page %d: %w", r.faultPage(fault), ErrDamaged)
@@ -112,7 +112,7 @@ func (r *RAM) failed(fault uintptr) error {
 func (r *RAM) copyMending(dst, src []byte) error {
 	for {
 		fault := guardedCopy(dst, src)
-		if fault == 0 {
+		if fault == memfault.None {
 			return nil
 		}
 		if err := r.mended(fault); err != nil {
@@ -128,7 +128,7 @@ func (r *RAM) probe(off, n uint64) error {
 	}
 	for p := off / PageSize; p <= (off+n-1)/PageSize; {
 		fault := guardedLoad(&r.mem[p*PageSize])
-		if fault == 0 {
+		if fault == memfault.None {
 			p++
 			continue
 		}
@@ -140,60 +140,30 @@ func (r *RAM) probe(off, n uint64) error {
 }
 
 // mended has the page at a faulting address mended.
-func (r *RAM) mended(fault uintptr) error {
-	page := r.faultPage(fault)
+func (r *RAM) mended(fault memfault.Address) error {
 	if r.mend == nil {
-		panic(fmt.Sprintf("page %d of guest memory can't be read", page))
+		return ErrDamaged
 	}
+	page := r.faultPage(fault)
 	if err := r.mend(page); err != nil {
 		return fmt.Errorf("page %d: %w: %w", page, ErrDamaged, err)
 	}
 	return nil
 }
 
-// faultPage is the page at an address. A fault anywhere else can't be survived.
-func (r *RAM) faultPage(fault uintptr) int {
-	off := fault - uintptr(unsafe.Pointer(unsafe.SliceData(r.mem)))
-	if off >= uintptr(len(r.mem)) {
-		panic(fmt.Sprintf("memory error at %#x, outside of the guest's RAM", fault))
-	}
-	return int(off / PageSize)
+// faultPage is the page at an address. It panics if that is not in the guest's RAM.
+func (r *RAM) faultPage(fault memfault.Address) int { return fault.Offset(r.mem) / PageSize }
+
+// guardedCopy copies, and returns the address at which the copy faulted.
+func guardedCopy(dst, src []byte) memfault.Address {
+	return memfault.Catch(func() { bulkcopy.Copy(dst, src) })
 }
 
-// guardedCopy copies, and returns the address at which the copy has failed; 0: it has succeeded.
-func guardedCopy(dst, src []byte) (fault uintptr) {
-	old := debug.SetPanicOnFault(true)
-	defer func() {
-		debug.SetPanicOnFault(old)
-		if r := recover(); r != nil {
-			fault = FaultAddress(r)
-		}
-	}()
-	bulkcopy.Copy(dst, src)
-	return 0
-}
+// copyPage returns false if either page is damaged.
+func copyPage(dst, src []byte) bool { return guardedCopy(dst, src).Known() == memfault.None }
 
 // guardedLoad is guardedCopy for one byte, whose value is not used.
-func guardedLoad(p *byte) (fault uintptr) {
-	old := debug.SetPanicOnFault(true)
-	defer func() {
-		debug.SetPanicOnFault(old)
-		if r := recover(); r != nil {
-			fault = FaultAddress(r)
-		}
-	}()
-	sink(*p)
-	return 0
-}
+func guardedLoad(p *byte) memfault.Address { return memfault.Catch(func() { sink(*p) }) }
 
 //go:noinline
 func sink(byte) {}
-
-// FaultAddress is the address of a recovered memory fault. It panics again with anything else.
-func FaultAddress(recovered any) uintptr {
-	f, ok := recovered.(interface{ Addr() uintptr })
-	if !ok {
-		panic(recovered)
-	}
-	return f.Addr()
-}
