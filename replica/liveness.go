@@ -71,6 +71,14 @@ func (s *Side) excuseOwnDelay(now time.Duration) {
 	}
 }
 
+// detectLoss notes packet loss on the stream. The silence of a lossy link says nothing about the primary, and the loss may be this host's.
+// A primary that has failed leaves no gap, so its failover is not delayed.
+func (s *Side) detectLoss(now time.Duration) {
+	if x := s.current.Load(); x != nil && socket.HasGap(x.conn) {
+		s.noteOutage(now)
+	}
+}
+
 // noteOutage remembers that the stream was interrupted although the primary was alive.
 func (s *Side) noteOutage(now time.Duration) { s.unreliableUntil.Store(int64(now + vitals.RecentFor)) }
 

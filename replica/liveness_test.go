@@ -42,3 +42,33 @@ func TestSilenceBeginsAfterOwnWork(t *testing.T) {
 		}
 	})
 }
+
+// slowHandover is a former primary whose disk hangs.
+type slowHandover struct {
+	Handler
+	took time.Duration
+}
+
+func (h slowHandover) TakeReplica(pact.Assignment) (*Image, error) {
+	time.Sleep(h.took)
+	return &Image{Epoch: 7}, nil
+}
+
+func TestWaitingToWelcomeIsNoSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now().Add(-time.Hour)
+		r := newRig(t, func(c *Config) {
+			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, link.DefaultSilence, link.DefaultHeartbeat
+			c.Handler = slowHandover{c.Handler, 3 * time.Second}
+		})
+		r.applied(1, pact.Solo, b2, pact.Party{}, 0)
+		r.settle()
+		r.applied(3, pact.Protected, a1, b2, 7)
+		if p := r.dial(checkpoint.Hello{Term: 3, Stream: 1, Resume: true}); p.welcome.LastEpoch != 7 {
+			t.Errorf("welcome: %+v", p.welcome)
+		}
+		if len(r.h.proposals) > 0 {
+			t.Errorf("it asks for the guest that it has just handed over: %+v", <-r.h.proposals)
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/courtesy"
+	"github.com/pollux-ha/pollux/internal/base/socket"
 	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/replica/run"
@@ -270,6 +271,9 @@ func (s *Side) do(a core.Action) {
 	case core.Close:
 		if x := s.sessions[a.Conn]; x != nil {
 			s.log.Info("stream closed", zap.Uint64("conn", uint64(a.Conn)), zap.String("why", a.Why))
+			if a.Reset {
+				_ = socket.ResetOnClose(x.conn) // on an error it is closed as usual
+			}
 			x.abort()
 		}
 	case core.Propose:
@@ -502,6 +506,7 @@ func (s *Side) watch() {
 		}
 		now := s.cfg.Clock()
 		s.excuseOwnDelay(now)
+		s.detectLoss(now)
 		if s.silence.Check(now) {
 			s.Step(core.Silent{})
 		}

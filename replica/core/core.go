@@ -234,7 +234,7 @@ func (c *Core) dropStream(why string) []Action {
 		c.kept = nil
 	}
 	if c.in.conn != 0 {
-		out = append(out, Close{Conn: c.in.conn, Why: why})
+		out = append(out, Close{Conn: c.in.conn, Why: why, Reset: c.suspicion != ""})
 		c.in = stream{}
 	}
 	return out

@@ -145,6 +145,8 @@ type (
 	Close struct {
 		Conn Conn
 		Why  string
+		// Reset discards what is still unsent. If it arrived late, the primary would notice the loss only after its head start.
+		Reset bool
 	}
 
 	// Ack commits the epoch: acknowledge, then apply it to RAM and hand its writes to the journal. All that a run has done before is taken back. Then

@@ -217,7 +217,7 @@ func describe(a Action) string {
 		return fmt.Sprintf("TakeReplica term=%d base=%d", a.Assignment.Term, a.Base)
 	}
 	s := fmt.Sprintf("%+v", a)
-	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " Restart:false", "").Replace(strings.Trim(s, "{}")))
+	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " Restart:false", "", " Reset:false", "").Replace(strings.Trim(s, "{}")))
 }
 
 func short(p pact.Party) string { return fmt.Sprintf("%s/%d", p.Host, p.Incarnation) }

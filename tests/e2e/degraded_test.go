@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"fmt"
 	"os/exec"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -115,22 +117,74 @@ func TestStutteringHosts(t *testing.T) {
 	l.await("the alarm's end", func() bool { return !l.hasAlarm("a", link.PartCPU) })
 }
 
+func needNft(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs nft")
+	}
+}
+
+// losePackets drops a fifth of a host's packets. Each rule is a hook of nft and a match.
+func (l loaded) losePackets(host string, rules ...string) (end func()) {
+	nft := func(commands string) {
+		_, err := l.Node(host).Exec(l.t.Context(), "", "nft", commands)
+		l.must(err)
+	}
+	commands := "add table inet loss"
+	for _, r := range rules {
+		hook, _, _ := strings.Cut(r, " ")
+		commands += fmt.Sprintf("; add chain inet loss %s { type filter hook %[1]s priority 0; }; add rule inet loss %s numgen random mod 100 < 20 drop", hook, r)
+	}
+	nft(commands)
+	return func() { nft("delete table inet loss") }
+}
+
+// A host loses packets to and from all other members. The guest may leave that host, and never moves onto it.
+func TestLossyMember(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	needNft(t)
+	runs := 20
+	if testing.Short() {
+		runs = 3
+	}
+	l := newLoaded(t, 400*time.Millisecond) // two retransmissions in a row exceed it
+	links := fmt.Sprintf("{ %s0, %s0 }", testbed.Cluster, testbed.Replication)
+	for _, role := range []string{"replica", "primary"} {
+		left := 0
+		for run := range runs {
+			// A new replica has no memory of the last run's loss.
+			before := l.protected()
+			_, err := l.Node("w").Client().Fault(t.Context(), before.Name, console.FaultRequest{
+				Fault: "process", Copy: "replica", Confirm: before.Name, Operator: "test", Process: &link.ProcessFault{Kind: link.ProcessKilled},
+			})
+			l.must(err)
+			l.until("the replica's end", func(g *console.Guest) bool { return g.Assignment.Replica != before.Assignment.Replica })
+			a := l.protected().Assignment
+			lossy := map[string]string{"replica": a.Replica.Host, "primary": a.Primary.Host}[role]
+			end := l.losePackets(lossy, "input iifname "+links, "output oifname "+links)
+			l.until("the loss of the stream", func(g *console.Guest) bool { return g.Assignment.Term > a.Term })
+			end()
+			if after := l.protected().Assignment; after.Tenure != a.Tenure && after.Primary.Host == lossy {
+				t.Errorf("%s, run %d: the guest moved onto the lossy host %s", role, run, lossy)
+			} else if after.Tenure != a.Tenure {
+				left++
+			}
+		}
+		t.Logf("loss at the %s: the guest left the lossy host in %d of %d runs", role, left, runs)
+	}
+}
+
 func TestLossyLink(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs nft")
-	}
+	needNft(t)
 	l := newLoaded(t, patientSilence)
-	nft := func(commands string) {
-		_, err := l.Node("b").Exec(t.Context(), "", "nft", commands)
-		l.must(err)
-	}
-	nft("add table inet loss; add chain inet loss in { type filter hook input priority 0; };" +
-		"add rule inet loss in iifname " + string(testbed.Replication) + "0 numgen random mod 100 < 20 drop")
+	end := l.losePackets("b", "input iifname "+string(testbed.Replication)+"0")
 	l.awaitAlarm("b", link.PartLink)
-	nft("delete table inet loss")
+	end()
 	l.isProtectedOn("a")
 	l.await("the alarm's end", func() bool { return !l.hasAlarm("b", link.PartLink) })
 }

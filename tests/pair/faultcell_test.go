@@ -148,7 +148,7 @@ func (h *host) stall(f *partFault) {
 }
 
 func (f *partFault) isNamedBy(a alarms.Alarm) bool {
-	part := cmp.Or(map[string]string{stateDir: link.PartJournal, firstLink: link.PartLink}[f.part], f.part)
+	part := cmp.Or(map[string]string{stateDir: link.PartJournal, firstLink: link.PartLink, sharedLink: link.PartLink}[f.part], f.part)
 	return a.Guest == guestName && a.Subject == part && (a.Host == f.host || f.host == "" || part == link.PartLink)
 }
 

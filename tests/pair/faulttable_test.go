@@ -51,6 +51,8 @@ var faultTable = []faultRow{
 	{of(link.PartLink), of(oneWay), of(onPrimary, onReplica), eitherHost, 0.5, 0.5, false},
 	{of(link.PartLink), of(failing), of(onBoth), eitherHost, 6, 6, true},
 	{of(link.PartLink), of(slower, intermittent), of(onBoth), stays, 0.5, 0.5, true},
+	{of(sharedLink), of(failing), of(onReplica), goesSolo, 6, 6, true},
+	{of(sharedLink), of(failing), of(onPrimary), eitherHost, 6, 6, true},
 	{of(firstLink), of(hangs, slower, intermittent, failing), of(onBoth), otherLink, 0.5, 0.5, true},
 	{of(clusterLink), of(hangs, slower, intermittent, failing, oneWay), of(onPrimary, onReplica, onWitness), stays, 0.1, 0.1, false},
 	{of(stateDir), of(hangs, slower, intermittent, failing), of(onWitness), stays, 0.1, 0.1, false},
@@ -75,8 +77,13 @@ func (r faultRow) cells() (all []cell) {
 // onServers runs a script on a guest under load.
 func onServers(t *testing.T, s stage, mode pact.OutputMode, twoLinks bool, script func(*world)) {
 	t.Helper()
+	onSeededServers(t, s, 1, mode, twoLinks, script)
+}
+
+func onSeededServers(t *testing.T, s stage, seed uint64, mode pact.OutputMode, twoLinks bool, script func(*world)) {
+	t.Helper()
 	s.quiet, s.setUp = true, func(w *world) { w.hardware, w.mode, w.twoLinks = &hardware{}, mode, twoLinks }
-	w := s.run(t, 1, []incident{{kind: "script", script: script}}, *trace)
+	w := s.run(t, seed, []incident{{kind: "script", script: script}}, *trace)
 	if w.failed != nil {
 		t.Errorf("%s: %s", w.failed.rule, w.failed.what)
 	}

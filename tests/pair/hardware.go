@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -14,6 +15,7 @@ const (
 	stateDir    = "state directory"
 	clusterLink = "cluster link"
 	firstLink   = "one of two replication links"
+	sharedLink  = "link for both replication and cluster"
 )
 
 // How a part fails.
@@ -101,15 +103,20 @@ func (h *hardware) transit(c *conn) time.Duration {
 	if f == nil && c.link == 0 {
 		f = h.active(c.owner.host.name, firstLink)
 	}
-	took := f.latency(linkTime, 70*time.Millisecond)
-	for timeout := retransmitTime; f != nil && f.kind == failing && c.delay.n(5) == 0; timeout *= 2 {
+	f = cmp.Or(f, h.active(c.owner.host.name, sharedLink), h.active(c.far.owner.host.name, sharedLink))
+	return f.latency(linkTime, 70*time.Millisecond) + f.retransmissions(c.delay)
+}
+
+// retransmissions is the time that TCP spends resending a packet.
+func (f *partFault) retransmissions(d *dice) (took time.Duration) {
+	for timeout := retransmitTime; f != nil && f.kind == failing && d.n(5) == 0; timeout *= 2 {
 		took += timeout
 	}
 	return took
 }
 
 // reachLeader waits until a host's message has been committed. The witness leads; once it fails, the hosts elect another leader.
-func (h *hardware) reachLeader(host string) bool {
+func (h *hardware) reachLeader(host string, d *dice) bool {
 	if h == nil {
 		return true
 	}
@@ -117,6 +124,7 @@ func (h *hardware) reachLeader(host string) bool {
 	if f := h.fault.Load(); f != nil && f.host == witnessName {
 		time.Sleep(min(f.latency(flushTime, election), election-time.Since(f.began)))
 	}
+	time.Sleep(h.active(host, sharedLink).retransmissions(d))
 	return h.use(host, clusterLink, linkTime) == nil
 }
 

@@ -132,7 +132,7 @@ func (h *host) run() {
 			h.lost(d)
 			continue
 		}
-		if hw := h.w.hardware; h.up.Load() && !h.away.Load() && hw.reachLeader(h.name) && hw.use(h.name, stateDir, flushTime) == nil {
+		if hw := h.w.hardware; h.up.Load() && !h.away.Load() && hw.reachLeader(h.name, d) && hw.use(h.name, stateDir, flushTime) == nil {
 			h.follow()
 			h.look(d)
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -46,7 +47,9 @@ type conn struct {
 type chunk struct {
 	data []byte
 	at   time.Time
-	held bool // by a process that stands still: it has not done that yet
+	// early is when it reaches the host, if it must then wait for a lost chunk.
+	early time.Time
+	held  bool // by a process that stands still: it has not done that yet
 }
 
 // turn wakes whoever waits for this end; the mutex is held.
@@ -151,14 +154,17 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.delay.n(60) == 0 {
 		at = at.Add(c.delay.duration(60 * time.Millisecond))
 	}
+	var early time.Time
 	if h := c.n.w.hardware; h != nil {
-		at = now.Add(h.transit(c))
+		if at = now.Add(h.transit(c)); at.Before(c.far.last) {
+			early = at
+		}
 	}
 	if at.Before(c.far.last) {
 		at = c.far.last
 	}
 	c.far.last = at
-	c.far.chunks = append(c.far.chunks, chunk{append([]byte(nil), p...), at, c.owner.frozen()})
+	c.far.chunks = append(c.far.chunks, chunk{append([]byte(nil), p...), at, early, c.owner.frozen()})
 	c.far.turn()
 	return len(p), nil
 }
@@ -168,6 +174,14 @@ func (c *conn) Empty() bool {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
 	return len(c.far.chunks) == 0
+}
+
+// HasGap is socket.HasGap.
+func (c *conn) HasGap() bool {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	now := time.Now()
+	return slices.ContainsFunc(c.chunks, func(k chunk) bool { return !k.early.IsZero() && k.early.Before(now) && k.at.After(now) })
 }
 
 // Close implements net.Conn. The other end reads what is on its way, and then the end.

@@ -108,7 +108,7 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 		c.JournalBytes = 16 << 20 // as with the default size, the store's queue fills first
 	}
 	for i, path := range disks {
-		c.Disks = append(c.Disks, store.DiskConfig{Path: path, Size: int64(a.Spec.Disks[i].SizeBytes)})
+		c.Disks = append(c.Disks, store.DiskConfig{Path: path, Size: int64(a.Spec.Disks[i].SizeBytes), Grown: a.Spec.Disks[i].Grown})
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), link.DefaultDiskLock)
 	defer cancel()

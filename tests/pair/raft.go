@@ -111,7 +111,7 @@ func (w *world) propose(p *process, c pact.Command) {
 		return
 	}
 	answer := link.Answer{ID: c.ID, Unknown: "no answer in time"}
-	lost := d.n(25) == 0 && !w.quiet || !w.hardware.reachLeader(p.host.name)
+	lost := d.n(25) == 0 && !w.quiet || !w.hardware.reachLeader(p.host.name, d)
 	if !lost {
 		if v, ok := w.commit(c, p.host); ok {
 			answer = link.Answer{ID: c.ID, Verdict: &v}

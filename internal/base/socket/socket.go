@@ -48,6 +48,37 @@ func SinceReceived(c net.Conn) (age time.Duration, ok bool) {
 	return time.Duration(i.Last_data_recv) * time.Millisecond, ok
 }
 
+// gapAge is longer than a segment is merely reordered, or takes to be resent without a timeout.
+const gapAge = 10 * time.Millisecond
+
+// HasGap reports that packet loss is stalling a TCP connection: later data has arrived, and waits for a missing segment.
+// A connection that is no socket may say so itself.
+func HasGap(c net.Conn) bool {
+	if own, ok := c.(interface{ HasGap() bool }); ok {
+		return own.HasGap()
+	}
+	if i, ok := Info(c); !ok || i.Rcv_ooopack == 0 {
+		return false
+	}
+	// Receive memory that is in use while nothing can be read belongs to the out-of-order queue. The last check rules out data that came in between.
+	var readable int
+	var memory uint64
+	err := Do(c, func(fd int) (err error) {
+		if readable, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0); err == nil {
+			memory, err = unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_MEMINFO)
+		}
+		return err
+	})
+	return err == nil && readable == 0 && uint32(memory) > 0 && !ReceivedWithin(c, gapAge)
+}
+
+// ResetOnClose makes closing a TCP connection discard what the peer has not received yet.
+func ResetOnClose(c net.Conn) error {
+	return Do(c, func(fd int) error {
+		return unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+	})
+}
+
 // smallBytes is what an empty socket always takes. Linux grants each one 4 KiB even when it is short of memory (tcp_wmem_schedule), and counts its own
 // records in that.
 const smallBytes = 2 << 10
