@@ -100,6 +100,7 @@ func openLog(db string) (*raftboltdb.BoltStore, error) {
 			return nil, fmt.Errorf("create the log: %w", err)
 		}
 	}
+	durable.DisableCOW(db)
 	s, err := openBolt(db)
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, ErrLocked

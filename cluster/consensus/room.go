@@ -1,12 +1,14 @@
 package consensus
 
 import (
+	"context"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	// are cast and guests taken over on a full disk, too.
 	reserved  = 32 << 20
 	roomEvery = 500 * time.Millisecond
+	// probeEvery is how often a log on a full disk is tested.
+	probeEvery = 2 * time.Second
 )
 
 // reserve gives the log its space. Where that fails, on a disk that is full already, the log is as any other file.
@@ -25,6 +29,17 @@ func reserve(db string) {
 	defer f.Close()
 	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, reserved)
 }
+
+// watchSpace keeps LogFull up to date. The reserve does not help where overwrites need space: on ZFS, or after a Btrfs snapshot.
+func (n *Node) watchSpace(ctx context.Context) {
+	for throttle.Sleep(ctx, probeEvery) {
+		low, _ := n.full.Get()
+		n.logFull.Store(low && durable.NoRoom(n.store.Set([]byte("probe"), nil)))
+	}
+}
+
+// LogFull reports that this member's log can't be written for lack of disk space. It then neither votes nor learns of decisions.
+func (n *Node) LogFull() bool { return n.logFull.Load() }
 
 // withRoom writes a term or a vote, and waits while there is no room for it. The library would panic, and the daemon with it. Until then
 // this voter says nothing, as one whose disk hangs.

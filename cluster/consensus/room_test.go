@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,30 +16,17 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/tests/loopdev"
 )
-
-// fillUp writes a file until there is no room for more.
-func fillUp(path string) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for err == nil {
-		_, err = f.Write(make([]byte, 4096))
-	}
-	return err
-}
 
 // A voter whose disk is full goes on in the room that its log has for itself, and starts there. Only snapshots have to wait.
 func TestVoterWithoutRoom(t *testing.T) {
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=48m"); errors.Is(err, unix.EPERM) {
-		t.Skipf("needs root: mount a small file system: %v", err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Unmount(dir, unix.MNT_DETACH)
+	t.Run("tmpfs", func(t *testing.T) { voterWithoutRoom(t, loopdev.Tmpfs(t, 48<<20)) })
+	t.Run("btrfs", func(t *testing.T) { voterWithoutRoom(t, loopdev.Mount(t, "btrfs", 256<<20)) })
+}
+
+func voterWithoutRoom(t *testing.T, dir string) {
+	t.Helper()
 	addr, trans := raft.NewInmemTransport("a")
 	fsm := &counting{}
 	start := func(first bool) (*raft.Raft, files) {
@@ -83,10 +71,7 @@ func TestVoterWithoutRoom(t *testing.T) {
 	}
 	r, f := start(true)
 	apply(r, 3)
-	other := filepath.Join(dir, "other")
-	if err := fillUp(other); !errors.Is(err, unix.ENOSPC) {
-		t.Fatal(err)
-	}
+	other := loopdev.Fill(t, dir)
 	apply(r, 300)
 	if err := r.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), unix.ENOSPC.Error()) {
 		t.Errorf("a snapshot on a full disk: %v", err)
@@ -95,7 +80,7 @@ func TestVoterWithoutRoom(t *testing.T) {
 	fsm = &counting{}
 	r, f = start(false)
 	apply(r, 3)
-	if err := os.Remove(other); err != nil {
+	if err := os.RemoveAll(other); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Snapshot().Error(); err != nil {
@@ -105,6 +90,28 @@ func TestVoterWithoutRoom(t *testing.T) {
 	if fsm.err != nil || fsm.last != n {
 		t.Errorf("entry %d of %d was applied last: %v", fsm.last, n, fsm.err)
 	}
+}
+
+// After a snapshot, Btrfs copies on write even what is marked otherwise.
+func TestLogWithoutReserveIsReported(t *testing.T) {
+	dir := loopdev.Mount(t, "btrfs", 256<<20)
+	m := founder(t, newNetwork(), "a")
+	m.stop()
+	if err := os.CopyFS(dir, os.DirFS(m.dir)); err != nil { // as after an upgrade, the log is still copied on write
+		t.Fatal(err)
+	}
+	m.dir = dir
+	m.start()
+	eventually(t, "the log is current", m.node.Current)
+	if out, err := exec.Command("btrfs", "subvolume", "snapshot", dir, filepath.Join(dir, "snapshot")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	other := loopdev.Fill(t, dir)
+	eventually(t, "the log is full", m.node.LogFull)
+	if err := os.RemoveAll(other); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the log has space again", func() bool { return !m.node.LogFull() })
 }
 
 // A term or a vote that can't be written is neither lost nor said to be there: whoever writes it waits.

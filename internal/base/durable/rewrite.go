@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,10 +14,23 @@ import (
 // spareSuffix names the file to which the next content goes.
 const spareSuffix = ".next"
 
+// inlineLimit is the size from which Btrfs no longer stores a file in its metadata, where every overwrite needs free space.
+const inlineLimit = 4096
+
 // Rewrite is WriteFile for a small file that has to be written on a full disk, too. It keeps a second file beside it: the two
-// change places, so that only the first call needs room.
+// change places, so that only the first call needs room. On Btrfs it pads data with spaces, so the format must allow that, as JSON does.
 func Rewrite(path string, data []byte, perm fs.FileMode) error {
 	spare := path + spareSuffix
+	if onBtrfs(filepath.Dir(path)) {
+		data = append(bytes.Clone(data), bytes.Repeat([]byte{' '}, max(0, inlineLimit-len(data)))...)
+		defer func() {
+			if info, err := os.Lstat(spare); err == nil && info.Size() < inlineLimit {
+				_ = WriteFile(spare, data, perm) // without it the next call needs space
+			}
+			DisableCOW(path)
+			DisableCOW(spare)
+		}()
+	}
 	err := exchange(path, spare, data)
 	if err == nil {
 		return SyncDir(filepath.Dir(path))
