@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"net/http"
+	"net/url"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
@@ -47,4 +48,38 @@ func (c *Client) Storage(ctx context.Context) (StorageList, error) {
 // MoveDisk begins to move a stopped guest's disk to another storage.
 func (c *Client) MoveDisk(ctx context.Context, name string, r MoveDiskRequest) (*DiskJobBegun, error) {
 	return c.diskJob(ctx, name, "move-disk", r)
+}
+
+// StorageChange is the result of purging or giving up a storage.
+type StorageChange = hostinfo.StorageChange
+
+// MaxPurgeFiles limits PurgeStorageRequest.Files.
+const MaxPurgeFiles = hostinfo.MaxListedVolumes
+
+// PurgeStorageRequest deletes unowned volumes: POST /api/v1/members/{name}/purge-storage.
+type PurgeStorageRequest struct {
+	Storage string `json:"storage"`
+	// Files are paths or file names. Without any, all unowned volumes of the storage are deleted.
+	Files    []string `json:"files,omitempty"`
+	Confirm  string   `json:"confirm,omitempty"` // the host's name
+	Operator string   `json:"operator,omitempty"`
+	DryRun   bool     `json:"dry_run,omitempty"`
+}
+
+// ForgetStorageRequest gives up an unavailable storage: POST /api/v1/members/{name}/forget-storage.
+type ForgetStorageRequest struct {
+	Storage  string `json:"storage"`
+	Confirm  string `json:"confirm,omitempty"` // the host's name
+	Operator string `json:"operator,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// PurgeStorage deletes the volumes on a host's storage that no guest or snapshot owns.
+func (c *Client) PurgeStorage(ctx context.Context, host string, r PurgeStorageRequest) (*StorageChange, error) {
+	return call[StorageChange](ctx, c, http.MethodPost, "/members/"+url.PathEscape(host)+"/purge-storage", r)
+}
+
+// ForgetStorage makes a host stop waiting for a storage that is gone for good.
+func (c *Client) ForgetStorage(ctx context.Context, host string, r ForgetStorageRequest) (*StorageChange, error) {
+	return call[StorageChange](ctx, c, http.MethodPost, "/members/"+url.PathEscape(host)+"/forget-storage", r)
 }

@@ -56,7 +56,7 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 		return m, err
 	}
 	for i, d := range cfg.Spec.Disks {
-		m.Disks = append(m.Disks, diskConfig(d, disks[cfg.Spec.DiskIndex(i)]))
+		m.Disks = append(m.Disks, diskConfig(i, d, disks[cfg.Spec.DiskIndex(i)]))
 	}
 	for i, n := range cfg.Spec.Nets {
 		t, err := openTap(cfg.NetNS, cfg.Taps[i], tap.Options{Queues: n.QueuePairs(cfg.Spec.CPUs), USO: n.USO})
@@ -72,9 +72,10 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 	return m, nil
 }
 
-func diskConfig(d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
+func diskConfig(number int, d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
 	logical, physical := d.Blocks()
-	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == pact.BusNVMe, SATA: d.Bus == pact.BusSATA, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues, LogicalBlock: logical, PhysicalBlock: physical}
+	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == pact.BusNVMe, SATA: d.Bus == pact.BusSATA, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues,
+		LogicalBlock: logical, PhysicalBlock: physical, IDOffset: int(d.IDAt(number)) - number}
 }
 
 func netConfig(n pact.NetSpec, t netio.Tap) (vmm.NetConfig, error) {

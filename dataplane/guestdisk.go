@@ -161,7 +161,7 @@ func (p *process) watchReads(disks []*store.Disk) {
 // watchDisk makes the guestDisk of a number.
 func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 	return &guestDisk{
-		storage: p.diskWatch.File(disk), index: number, readOnly: disk.ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
+		storage: p.diskWatch.Shared(disk), index: number, readOnly: disk.ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
 		fetch: func(number int, b []byte, offset int64) error {
 			e := p.roles.Engine()
 			if e == nil {

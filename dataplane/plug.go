@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/dataplane/plug"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
@@ -233,7 +234,7 @@ func (p *process) takeDevice(m link.Message) {
 	switch {
 	case len(files) == 0:
 	case d.Disk != nil:
-		has.Disks, err = append(has.Disks, *d.Disk), p.addDisk(d, files, o.Path)
+		has.Disks, err = append(has.Disks, *d.Disk), p.addDisk(d, files, o)
 	default:
 		has.Nets, err = append(has.Nets, *d.Card), p.addCard(*d.Card, files, o.Path)
 	}
@@ -253,15 +254,19 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// addDisk takes the file of a disk, and that for its changed block tracking if there is one.
-func (p *process) addDisk(d pact.Device, files []*os.File, path string) error {
+// addDisk takes the files of a disk, as link.OrderPlug lists them.
+func (p *process) addDisk(d pact.Device, files []*os.File, o *link.Order) error {
 	sent, rest := files[0], files[1:]
 	defer func() { closeAll(rest) }()
 	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // a file that has the disk's name
 	if sent.Close(); err != nil {
 		return err
 	}
-	disk, err := p.store.Attach(os.NewFile(uintptr(fd), path), int64(d.Disk.SizeBytes), d.Disk.Plug)
+	var generation []*os.File
+	if o.Generation {
+		generation, rest = rest[:volume.GenerationFiles], rest[volume.GenerationFiles:]
+	}
+	disk, err := p.store.Attach(os.NewFile(uintptr(fd), o.Path), int64(d.Disk.SizeBytes), d.Disk.Plug, generation...)
 	if err != nil {
 		return err
 	}
@@ -270,7 +275,7 @@ func (p *process) addDisk(d pact.Device, files []*os.File, path string) error {
 		rest = rest[1:]
 	}
 	watched := p.watchDisk(d.Number, disk)
-	if err := p.machine.AddDisk(diskConfig(*d.Disk, p.roles.Overlay.Disk(p.cfg.Spec.DiskIndex(d.Number), watched))); err != nil {
+	if err := p.machine.AddDisk(diskConfig(d.Number, *d.Disk, p.roles.Overlay.Disk(p.cfg.Spec.DiskIndex(d.Number), watched))); err != nil {
 		return errors.Join(err, p.store.Detach())
 	}
 	p.mu.Lock()

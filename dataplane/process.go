@@ -199,12 +199,13 @@ func (p *process) openRoles() {
 
 func (p *process) openStore(ctx context.Context) (err error) {
 	c := store.Config{Guest: p.cfg.Guest, Journal: p.cfg.Journal, JournalBytes: p.cfg.JournalBytes, OnDamage: p.diskDamaged, TrustDevices: p.cfg.TrustDevices}
+	c.ShiftsKnown = p.cfg.Spec.NextDiskID != 0
 	c.OnPreviousLost = func(err error) {
 		p.events.Note(audit.Fault, map[string]any{"what": "the resync continues without the previous disk copy", "reason": err.Error()})
 	}
 	for i, d := range p.cfg.Spec.AllDisks() {
 		_, own := p.cfg.Spec.DiskNumber(i)
-		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: !own})
+		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: !own, Grown: d.Grown, Since: d.Since, Shifted: d.Shifted})
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeouts.DiskLock)
 	defer cancel()

@@ -32,7 +32,7 @@ func (p *process) hello() []link.Message {
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
 	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
-	all = append(all, link.BackupMemory, link.BackupReflink, link.BackupTracking, link.OrderPlug, link.ReportsHealth)
+	all = append(all, link.BackupMemory, link.BackupReflink, link.BackupTracking, link.OrderPlug, link.AdvancesGenerations, link.ReportsHealth)
 	if p.agent != nil {
 		all = append(all, link.OrderThaw)
 	}

@@ -127,6 +127,8 @@ type DiskConfig struct {
 	Queues     int    // request queues; 0: one for each vCPU, at most 4
 	// LogicalBlock and PhysicalBlock are powers of two, in bytes; 0: 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
+	// IDOffset is that of diskio.Config.
+	IDOffset int
 }
 
 // DriveConfig is the guest's drive: a virtio disk, or with SATA two CD drives on an AHCI controller.

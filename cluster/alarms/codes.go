@@ -29,8 +29,9 @@ const (
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
 
-	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, or hangs
-	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move
+	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, hangs, or is another storage's
+	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move, or a disk is outside all configured storage
+	VolumesUnowned     = "volumes-unowned"     // a storage has files that no guest or snapshot owns
 
 	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
 	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
@@ -145,6 +146,7 @@ var kinds = map[string]kind{
 
 	StorageUnavailable: {Act, "storage-is-unavailable"},
 	DiskMisplaced:      {Careful, "a-disk-is-on-the-wrong-storage"},
+	VolumesUnowned:     {Careful, "a-storage-has-unowned-volumes"},
 
 	SiteCopyOld:   {Careful, "a-copy-at-another-site-is-too-old"},
 	SiteTakenOver: {Act, "another-site-has-taken-over"},

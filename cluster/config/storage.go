@@ -47,7 +47,7 @@ func (c Config) StorageNames() []string {
 	return append([]string{pact.DefaultStorage}, slices.Sorted(maps.Keys(c.Storage))...)
 }
 
-// StorageDir returns the directory of a storage, or an error if it is not configured or not mounted.
+// StorageDir returns the directory of a storage, or an error if it is not configured, not mounted, or another storage's.
 func (c Config) StorageDir(name string) (string, error) {
 	if name == "" || name == pact.DefaultStorage {
 		return c.GuestsDir(), nil
@@ -56,12 +56,23 @@ func (c Config) StorageDir(name string) (string, error) {
 	if !exists {
 		return "", fmt.Errorf("storage %s is not configured: add it under [storage] in the host's configuration, or use one of: %s", plain.Shell(name), strings.Join(c.StorageNames(), ", "))
 	}
-	dir = filepath.Clean(dir)
-	if err := volume.CheckMounted(dir); err != nil {
+	if _, err := c.StorageRegistry().Check(name); err != nil {
 		return "", fmt.Errorf("storage %s: %w", name, err)
 	}
-	return dir, nil
+	return filepath.Clean(dir), nil
 }
+
+// StorageRegistry binds the configured names to their directories.
+func (c Config) StorageRegistry() volume.Registry {
+	r := volume.Registry{StateDir: c.StateDir, Host: c.Name, Paths: map[string]string{}}
+	for name, dir := range c.Storage {
+		r.Paths[name] = filepath.Clean(dir)
+	}
+	return r
+}
+
+// StorageRoots lists the directories of named storage.
+func (c Config) StorageRoots() []string { return slices.Sorted(maps.Values(c.StorageRegistry().Paths)) }
 
 // StorageOf returns the name of the storage that has a file of the state directory. It is "" for an operator's link
 // to some other place. It accesses no named storage.

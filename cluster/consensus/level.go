@@ -35,8 +35,8 @@ import (
 // due once no such member has to be understood any more. What older versions have stored is read for good: "stored before level N".
 
 // Level is the highest level of log entries that this program understands. The program of commit bb233d4 is of level 1, and
-// says nothing of it; that of a5a6bb21 is of level 2, release 0.3.0 of level 3, and 0.4.0 of level 4.
-const Level = 5
+// says nothing of it; that of a5a6bb21 is of level 2, release 0.3.0 of level 3, 0.4.0 of level 4, and 0.5.0 of level 5.
+const Level = 6
 
 // ErrOutdated says that the cluster's log has what this program does not understand.
 var ErrOutdated = errors.New("this program is too old for the cluster")

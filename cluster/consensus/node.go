@@ -101,6 +101,7 @@ type Node struct {
 	handed  atomic.Bool // a transfer of the leadership was begun, and its end has not been seen
 	stalled atomic.Bool
 	waits   atomic.Bool // entries wait, and none is committed
+	logFull atomic.Bool
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
@@ -167,6 +168,7 @@ func Open(o Options) (*Node, error) {
 	n.wg.Go(func() { n.tellFollowers(ctx) })
 	n.wg.Go(func() { n.lead(ctx) })
 	n.wg.Go(func() { n.watchCommits(ctx) })
+	n.wg.Go(func() { n.watchSpace(ctx) })
 	n.wg.Go(func() { n.register(ctx) })
 	n.wg.Go(func() { n.catchUp(ctx) })
 	n.wg.Go(func() { n.keepWarm(ctx) })
@@ -350,6 +352,23 @@ func (n *Node) EachGuest() iter.Seq[*pact.Assignment] { return slices.Values(n.f
 // GuestsOf is EachGuest for those that list a host. It costs what that host has, however large the cluster is.
 func (n *Node) GuestsOf(host string) iter.Seq[*pact.Assignment] {
 	return slices.Values(n.fsm.guestsOf(host))
+}
+
+// CurrentGuest is Guest for background checks, which must not judge this host by assignments that the log's replay has yet to replace.
+// Until the node is Current there is no guest.
+func (n *Node) CurrentGuest(name string) (pact.Assignment, bool) {
+	if !n.Current() {
+		return pact.Assignment{}, false
+	}
+	return n.Guest(name)
+}
+
+// CurrentGuestsOf is the same for GuestsOf.
+func (n *Node) CurrentGuestsOf(host string) iter.Seq[*pact.Assignment] {
+	if !n.Current() {
+		return func(func(*pact.Assignment) bool) {}
+	}
+	return n.GuestsOf(host)
 }
 
 // Members returns who belongs to the cluster, by name.

@@ -11,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/guests/library"
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/guests/volumes"
 	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/host/support"
 	"github.com/pollux-ha/pollux/cluster/monitor"
@@ -62,6 +63,7 @@ func (d *Daemon) calls() []call {
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
 		{storage.Call, everyMember, d.answerStorage},
+		{volumes.Call, everyMember, d.guests.Volumes.Answer},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
 		{exports.OpenCall, everyMember, d.guests.Points.AnswerOpen},
 		{exports.ReadCall, everyMember, d.guests.Points.AnswerRead},

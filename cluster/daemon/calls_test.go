@@ -26,6 +26,7 @@ var asked = map[string]string{
 	"type":     "host witness", // what an operator types there
 	"hold":     "host witness", // whether it could hold a copy of a guest
 	"images":   "host witness", // whether it has a guest's first disks
+	"volumes":  "host witness", // to purge or give up a storage, signed by an administrator
 	"storage":  "host witness", // its storage directories and what uses them
 	"disk-job": "host witness", // an operator's restore, clone or snapshot
 	"events":   "host witness", // a page of its event log

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/sites"
 	"github.com/pollux-ha/pollux/cluster/guests/trials"
+	"github.com/pollux-ha/pollux/cluster/guests/volumes"
 	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -46,6 +47,7 @@ type Guests struct {
 	Points    *exports.Points       // opens those without restoring them
 	Library   *library.Library      // has their ISO images
 	Storage   *storage.Watch        // measures the directories of their disks
+	Volumes   *volumes.Service      // purges and gives up those directories
 }
 
 // newGuests makes the parts, once there is a node.
@@ -76,6 +78,9 @@ func (d *Daemon) newGuests() (g Guests) {
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
 	})
+	g.Volumes = &volumes.Service{
+		Config: d.cfg, Node: d.node, Storage: g.Storage, Hosts: g.Hosts, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Signatures: d.signatures,
+	}
 	parts := guests.Parts{
 		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Orders: g.Orders, Hosts: g.Hosts,
 		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Keepers: d.keepers, Records: d.records,

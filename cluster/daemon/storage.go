@@ -3,17 +3,22 @@ package daemon
 import (
 	"context"
 
+	"go.uber.org/zap"
+
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
 func (d *Daemon) newStorage() *storage.Watch {
+	if err := d.cfg.StorageRegistry().Configure(); err != nil { // the first measurement reports it as the storage's problem
+		d.log.Error("record the configured storage", zap.Error(err))
+	}
 	return storage.New(storage.Parts{
-		Config: d.cfg, Guest: d.node.Guest, GuestsOf: d.node.GuestsOf,
+		Config: d.cfg, Guest: d.node.CurrentGuest, GuestsOf: d.node.CurrentGuestsOf,
 		Snapshots: func() []*snapshots.Entry { return d.guests.DiskJobs.Shelved() },
-		Returned: func() {
-			d.guests.DiskJobs.StorageReturned()
+		Changed: func() {
+			d.guests.DiskJobs.StorageChanged()
 			for _, k := range d.keepers.Keepers() {
 				k.Retry()
 			}

@@ -1,6 +1,7 @@
 package guests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
@@ -39,7 +41,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	}
 	next := with.Numbered()
 	if err = errors.Join(with.Spec.Validate(), r.checkBridges(with.Spec)); err == nil {
-		err = errors.Join(next.Validate(), r.checkBridges(next))
+		err = errors.Join(cmp.Or(next.Validate(), with.Next().Validate()), r.checkBridges(next))
 	}
 	if err != nil {
 		return with, nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
@@ -83,7 +85,24 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 		warnings = append(warnings, "the remaining NICs keep their MAC addresses and networks, but those that the guest was created with move up one PCI slot: "+
 			"Linux may rename them (enp0s2 becomes enp0s1), and Windows may treat them as new")
 	}
-	return with, warnings, err
+	return with, append(warnings, diskWarnings(a.Next(), with.Next())...), err
+}
+
+// diskWarnings describes the side effects of adding and removing disks.
+func diskWarnings(before, after pact.Spec) (warnings []string) {
+	for n, id := range after.DiskIDs() {
+		switch was := slices.Index(before.DiskIDs(), id); {
+		case was < 0 && int(id) != n:
+			warnings = append(warnings, fmt.Sprintf("the new disk %d has the file %s.raw and the serial number %s", n, id.Name(), plain.Text(after.DiskSerial(n))))
+		case was > n:
+			warnings = append(warnings, fmt.Sprintf("disk %d becomes disk %d, and keeps its file %s.raw and its serial number %s", was, n, id.Name(), plain.Text(after.DiskSerial(n))))
+		}
+	}
+	if after.FirmwareIndex() < before.FirmwareIndex() { // which counts the disks that the guest was created with
+		warnings = append(warnings, "the disks and NICs that the guest was created with may move up one PCI slot: "+
+			"Linux may rename them (vdc becomes vdb, enp0s3 becomes enp0s2), so refer to them by UUID, serial number or MAC address")
+	}
+	return warnings
 }
 
 // refusedField finds the part of a change that the state machine refuses by itself; "": there is none.
@@ -104,7 +123,7 @@ func refusedField(a pact.Assignment, h pact.Hardware) (field string) {
 	try("trust", pact.Hardware{Trust: h.Trust})
 	try("firmware", pact.Hardware{Firmware: h.Firmware})
 	try("boot_disk", pact.Hardware{BootDisk: h.BootDisk})
-	try("remove_disks", pact.Hardware{RemoveDisks: h.RemoveDisks})
+	try("remove_disks", pact.Hardware{RemoveDisks: h.RemoveDisks, DropDisks: h.DropDisks, BootDisk: h.BootDisk})
 	try("remove_cards", pact.Hardware{RemoveCards: h.RemoveCards, DropCards: h.DropCards})
 	return field
 }
@@ -123,8 +142,8 @@ func more(before, s pact.Spec) pact.Spec {
 		m.Clock = s.Clock
 	}
 	m.Trust.TPM = s.Trust.TPM && !before.Trust.TPM
-	for i := range s.Disks {
-		if i >= len(before.Disks) || s.Disks[i].SizeBytes > before.Disks[i].SizeBytes || s.Disks[i].Storage != before.Disks[i].Storage {
+	for n, d := range s.Disks {
+		if i := slices.Index(before.DiskIDs(), s.DiskID(n)); i < 0 || d.SizeBytes > before.Disks[i].SizeBytes || d.Storage != before.Disks[i].Storage {
 			m.Disks = s.Disks // they may share a file system
 		}
 	}
@@ -186,7 +205,7 @@ func hardware(s pact.Spec, change pact.Hardware) map[string]any {
 	if len(change.Cards)+len(change.NICs)+len(change.AddCards)+len(change.RemoveCards)+len(change.DropCards) > 0 {
 		all["network_cards"] = s.Nets
 	}
-	if len(change.DiskBuses)+len(change.PhysicalBlocks) > 0 {
+	if len(change.DiskBuses)+len(change.PhysicalBlocks)+len(change.DropDisks) > 0 {
 		all["disks"] = s.Disks
 	}
 	if change.Firmware != "" || change.BootDisk != nil {

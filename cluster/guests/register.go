@@ -90,12 +90,7 @@ func (r *Register) Create(ctx context.Context, name string, spec pact.Spec, star
 	if err := r.CheckCreate(name, spec); err != nil {
 		return err
 	}
-	for i := range spec.Disks { // these tell of a life that the guest has not had
-		spec.Disks[i].Grown, spec.Disks[i].Since, spec.Disks[i].Plug = nil, 0, 0
-	}
-	for i := range spec.Nets {
-		spec.Nets[i].Plug = 0
-	}
+	spec = spec.WithoutHistory().WithoutDiskIDs()
 	r.p.Hosts.StartAtImage(ctx, name, 0, &spec)
 	if err := r.p.worked(spec.Hosts[0]); start && err != nil {
 		return err

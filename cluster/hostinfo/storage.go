@@ -2,6 +2,7 @@ package hostinfo
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
@@ -11,6 +12,10 @@ type Storage struct {
 	Host string `json:"host"`
 	Name string `json:"name"` // "default" is the state directory
 	Path string `json:"path"`
+	// ID is stored in the directory of a named storage.
+	ID string `json:"id,omitempty"`
+	// Forgotten says that an administrator has given it up. It then has a Problem, but no alarm.
+	Forgotten bool `json:"forgotten,omitempty"`
 	// Problem says why it can't be used. The sizes are then 0.
 	Problem    string `json:"problem,omitempty"`
 	TotalBytes uint64 `json:"total_bytes"`
@@ -24,6 +29,36 @@ type Storage struct {
 	OtherBytes uint64 `json:"other_bytes"`
 	// Guests are sorted by the space that they use, the largest first.
 	Guests []GuestStorage `json:"guests,omitempty"`
+	// Unowned volumes are part of OtherBytes.
+	Unowned UnownedVolumes `json:"unowned,omitzero"`
+}
+
+// MaxListedVolumes limits UnownedVolumes.Volumes.
+const MaxListedVolumes = 200
+
+// UnownedVolumes are files on named storage that no guest or snapshot refers to.
+type UnownedVolumes struct {
+	Count int    `json:"count"`
+	Bytes uint64 `json:"bytes"`
+	// Volumes are the largest of them.
+	Volumes []Volume `json:"volumes,omitempty"`
+}
+
+// Volume is a file on named storage.
+type Volume struct {
+	Path     string    `json:"path"`
+	Bytes    uint64    `json:"bytes"` // allocated
+	Modified time.Time `json:"modified"`
+}
+
+// StorageChange is the result of purging or giving up a storage.
+type StorageChange struct {
+	Host    string `json:"host"`
+	Storage string `json:"storage"`
+	// UnownedVolumes are those that a purge deletes.
+	UnownedVolumes
+	// Guests are those whose files are affected.
+	Guests []string `json:"guests,omitempty"`
 }
 
 // StorageUse is the space that disks and snapshots take.

@@ -115,6 +115,7 @@ type Order struct {
 	Path        string     `json:"path,omitempty"`         // of a dump, a backup, or a medium
 	Disk        int        `json:"disk,omitempty"`         // of a backup order
 	Files       int        `json:"files,omitempty"`        // of all orders for a backup
+	Generation  bool       `json:"generation,omitempty"`   // of a plug order
 	Stream      bool       `json:"stream,omitempty"`       // of a backup order: the file is a connection (BackupDisk)
 	Near        bool       `json:"near,omitempty"`         // of a backup order with Stream: the daemon wants StreamNear
 	Input       []byte     `json:"input,omitempty"`        // that was typed

@@ -7,7 +7,11 @@ import (
 
 // OrderPlug brings a file of the device that Order.Plug names (pact.Place.Plug): the disk, which is at Order.Path, or one of the Order.Files queues of
 // the tap whose name that is. Again is set for all but the first. Without a file, Order.Lacks says why there is none.
+// A disk is followed by the files of its generation if Order.Generation is set, and then by that of its changed block tracking if it has one.
 const OrderPlug = "plug"
+
+// AdvancesGenerations is in Hello.Follows if the process takes Order.Generation.
+const AdvancesGenerations = "generations"
 
 // Plugging is what a process says of devices that come or go while its guest runs.
 type Plugging struct {

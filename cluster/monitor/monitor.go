@@ -111,7 +111,7 @@ func (l *Monitor) watchNetworks() {
 
 // connected returns the guests that may run on this host and have a network card.
 func (l *Monitor) connected() (all []pact.Assignment) {
-	for a := range l.p.Node.GuestsOf(l.p.Config.Name) {
+	for a := range l.p.Node.CurrentGuestsOf(l.p.Config.Name) {
 		if len(a.Spec.Nets) > 0 {
 			all = append(all, *a)
 		}
@@ -133,7 +133,7 @@ func (l *Monitor) announce(guest string) {
 // watchRoom watches this host's file systems.
 func (l *Monitor) watchRoom() {
 	for more := true; more; more = throttle.Sleep(l.p.Tasks.Context(), roomEvery) {
-		if !l.rooms.Look(places(l.p.Config, l.p.Node.GuestsOf(l.p.Config.Name))) {
+		if !l.rooms.Look(places(l.p.Config, l.p.Node.CurrentGuestsOf(l.p.Config.Name))) {
 			continue
 		}
 		for _, k := range l.p.Keepers.Keepers() {

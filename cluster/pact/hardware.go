@@ -30,6 +30,9 @@ type Hardware struct {
 	RemoveCards []int `json:"remove_cards,omitempty"`
 	// DropCards removes any NICs, after all other changes. It waits for a stop.
 	DropCards []int `json:"drop_cards,omitempty" level:"5"`
+	// DropDisks removes any disks, and makes the guest stop reusing disk IDs. The last ones are removed as by RemoveDisks, and the
+	// others as by DropCards.
+	DropDisks []int `json:"drop_disks,omitempty" level:"6"`
 	// AddDisks and AddCards come behind those that remain.
 	AddDisks []DiskSpec `json:"add_disks,omitempty"`
 	AddCards []NetSpec  `json:"add_cards,omitempty"`
@@ -65,7 +68,7 @@ const (
 func (h Hardware) IsZero() bool {
 	return h.MemoryBytes == 0 && h.CPUs == 0 && len(h.DiskBuses) == 0 && len(h.DiskBytes) == 0 && len(h.Cards) == 0 && len(h.RemoveDisks) == 0 && len(h.RemoveCards) == 0 &&
 		len(h.DropCards) == 0 && len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack &&
-		len(h.PhysicalBlocks) == 0 && h.Firmware == "" && h.BootDisk == nil && len(h.NICs) == 0
+		len(h.PhysicalBlocks) == 0 && h.Firmware == "" && h.BootDisk == nil && len(h.NICs) == 0 && len(h.DropDisks) == 0
 }
 
 // maxGrowths is how often a disk can be made larger.
@@ -106,12 +109,18 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 		}
 	}
 	for _, d := range h.AddDisks {
-		d.Since, d.Grown = t, nil
+		d.Since, d.Grown, d.Shifted = t, nil, nil
 		s.Disks = append(s.Disks, d)
 	}
 	s.Nets = append(s.Nets, h.AddCards...)
 	if refused = s.dropCards(h.DropCards); refused != "" {
 		return was, refused
+	}
+	if refused = s.dropDisks(h.DropDisks, t); refused != "" {
+		return was, refused
+	}
+	if s.Firmware != "" && s.NextDiskID != 0 {
+		s.FirmwareShifted = shifted(s.FirmwareShifted, was.FirmwareIndex()-s.FirmwareIndex(), t)
 	}
 	if err := s.check(); err != nil {
 		return was, err.Error()

@@ -197,7 +197,7 @@ func (s Spec) Validate() error {
 			need(NetField(i, "mac"), !strings.EqualFold(o.MAC, n.MAC), "network cards %d and %d have the same mac %s", j, i, n.MAC)
 		}
 	}
-	return errors.Join(append(errs, s.checkPlaces())...)
+	return errors.Join(append(errs, s.checkPlaces(), s.checkDiskIDs())...)
 }
 
 // DiskField names a key of a disk for refusal.At.

@@ -143,6 +143,10 @@ type Spec struct {
 	CPUs        int        `json:"cpus"`
 	Disks       []DiskSpec `json:"disks,omitempty"`
 	Nets        []NetSpec  `json:"nets,omitempty"`
+	// NextDiskID is the ID of the next disk that is added. It is 0 until the first Hardware.DropDisks: every disk's ID is then its number.
+	NextDiskID DiskID `json:"next_disk_id,omitempty" level:"6"`
+	// FirmwareShifted is DiskSpec.Shifted for the firmware's disk.
+	FirmwareShifted []Term `json:"firmware_shifted,omitempty" level:"6"`
 	// BootDisk is the number of the disk that the firmware tries first. nil: disk 0, or what the UEFI variables say.
 	BootDisk *int `json:"boot_disk,omitempty" level:"5"`
 	// OnPanic says what becomes of a guest whose kernel has panicked or that its watchdog gave up. Empty is PanicRestart.
@@ -207,8 +211,10 @@ const (
 	PanicKeep    PanicPolicy = "keep"    // its vCPUs stay stopped and its memory stays, for a dump
 )
 
-// DiskSpec is one disk. Its file, or a link to it, lies in the host's state directory: guests/<guest>/disk<N>.raw.
+// DiskSpec is one disk. Its file, or a link to it, lies in the host's state directory: guests/<guest>/disk<ID>.raw.
 type DiskSpec struct {
+	// ID identifies the disk within its guest, and is never reused. 0 stands for the disk's number, so read it with Spec.DiskID.
+	ID        DiskID `json:"id,omitempty" level:"6"`
 	SizeBytes uint64 `json:"size_bytes"`
 	ReadOnly  bool   `json:"read_only,omitempty"`
 	// Serial is the serial number that the guest reads, at most 20 printable ASCII characters; empty: pollux-<N>.
@@ -224,6 +230,9 @@ type DiskSpec struct {
 	Grown []uint64 `json:"grown,omitempty" level:"3"`
 	// Since is the guest's term when it got the disk, where it had been started before. Copies of this disk have markers of later terms.
 	Since Term `json:"since,omitempty" level:"3"`
+	// Shifted has the guest's term for each time that a removal lowered the disk's index in AllDisks by one. A host that was down then
+	// needs it to read its journal and undo log, which name disks by index.
+	Shifted []Term `json:"shifted,omitempty" level:"6"`
 	// Storage names the directory for the disk in each host's configuration. Empty is DefaultStorage.
 	Storage string `json:"storage,omitempty" level:"5"`
 	Place

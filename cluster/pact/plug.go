@@ -139,6 +139,7 @@ func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 	}
 	for i := range h.AddDisks {
 		disk = give(&h.AddDisks[i].Place, disk)
+		a.Spec.assignID(&h.AddDisks[i], len(next.Disks)-len(h.RemoveDisks)+i)
 	}
 	for i := range h.AddCards {
 		card = give(&h.AddCards[i].Place, card)
@@ -160,7 +161,7 @@ func (h Hardware) unplugged() Hardware {
 
 // Devices says that disks or network cards come or go.
 func (h Hardware) Devices() bool {
-	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.AddCards)+len(h.RemoveCards) > 0
+	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.DropDisks)+len(h.AddCards)+len(h.RemoveCards) > 0
 }
 
 // Steps are the next disk and the next network card that come or go while the guest runs.

@@ -39,7 +39,7 @@ func (a Assignment) MayRestore(host string) string {
 		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
 	case a.Desired != DesiredStopped:
 		return "the guest is meant to run; stop it first"
-	case len(a.Waiting.AddDisks)+len(a.Waiting.RemoveDisks) > 0: // it would get them with this very entry
+	case len(a.Waiting.AddDisks)+len(a.Waiting.RemoveDisks)+len(a.Waiting.DropDisks) > 0: // it would get them with this very entry
 		return "other disks wait for the guest, and the restored ones would not be those; take that back first"
 	case !slices.Contains(a.Spec.Hosts, host):
 		return fmt.Sprintf("%s is not among the guest's hosts %v", host, a.Spec.Hosts)

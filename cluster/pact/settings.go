@@ -39,7 +39,7 @@ var settings = map[Kind]setting{
 	SetCDROM:   {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
 	SetStorage: {5, setStorage, hasStorage},
 	SetHardware: {3, setHardware, func(a *Assignment, c Command) bool {
-		return len(c.Hardware.DropCards) > 0 || a.Numbered().has(c.Hardware) // renumbered NICs cannot be compared
+		return len(c.Hardware.DropCards)+len(c.Hardware.DropDisks) > 0 || a.Numbered().has(c.Hardware) // renumbered devices cannot be compared
 	}},
 }
 
@@ -98,9 +98,9 @@ func (s Spec) machine() Spec {
 	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS, s.RestartDelayMS = false, "", "", 0, 0
 	for i := range s.Disks {
 		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
-		s.Disks[i].Storage = ""
+		s.Disks[i].Storage, s.Disks[i].ID, s.Disks[i].Shifted = "", 0, nil
 	}
-	s.BootDisk = nil
+	s.BootDisk, s.NextDiskID, s.FirmwareShifted = nil, 0, nil
 	for i := range s.Nets {
 		s.Nets[i].Model = s.Nets[i].Model.Short()
 		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug, s.Nets[i].VLAN = "", false, false, 0, 0

@@ -22,9 +22,9 @@ const TPMBytes = 1 << 20
 // firmwareDisk is the disk of the firmware. That of a guest which gets its TPM later has grown.
 func (s Spec) firmwareDisk() DiskSpec {
 	if s.Trust.TPM {
-		return DiskSpec{SizeBytes: FirmwareBytes + TPMBytes, Grown: []uint64{FirmwareBytes}}
+		return DiskSpec{SizeBytes: FirmwareBytes + TPMBytes, Grown: []uint64{FirmwareBytes}, Shifted: s.FirmwareShifted}
 	}
-	return DiskSpec{SizeBytes: FirmwareBytes}
+	return DiskSpec{SizeBytes: FirmwareBytes, Shifted: s.FirmwareShifted}
 }
 
 func (s Spec) checkTrust() error {

@@ -25,6 +25,9 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	if h.TakeBack {
 		a.Waiting = Hardware{}
 	}
+	if h, refused = a.splitDrops(h); refused != "" {
+		return a, refused
+	}
 	if h, refused = a.place(h); refused != "" {
 		return a, refused
 	}
@@ -51,16 +54,18 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 		}
 	}
 	before := a.Numbered()
-	drop := slices.DeleteFunc(slices.Clone(a.Waiting.DropCards), func(n int) bool { return slices.Contains(h.RemoveCards, n) })
-	drop, h.DropCards = sortedSet(append(drop, h.DropCards...)), nil
+	w := Hardware{
+		DropCards: pendingDrops(a.Waiting.DropCards, h.DropCards, h.RemoveCards),
+		DropDisks: pendingDrops(a.Waiting.DropDisks, h.DropDisks, h.RemoveDisks),
+	}
+	h.DropCards, h.DropDisks = nil, nil
 	next, refused := before.with(h, a.Term)
 	if refused == "" {
-		_, refused = next.with(Hardware{DropCards: drop}, a.Term)
+		_, refused = next.with(w, a.Term)
 	}
 	if refused != "" {
 		return a, refused
 	}
-	w := Hardware{DropCards: drop}
 	if next.MemoryBytes != a.Spec.MemoryBytes {
 		w.MemoryBytes = next.MemoryBytes
 	}
@@ -109,7 +114,7 @@ func (a *Assignment) fit(h Hardware) (refused string) {
 	if refused != "" {
 		return refused
 	}
-	if !a.Spec.KeepsState() && s.KeepsState() { // nobody has a copy of its first disk yet, whatever the markers of the time before say
+	if !a.Spec.KeepsState() && s.KeepsState() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) { // nobody has a copy of its disks yet, whatever the markers of the time before say
 		a.CurrentDisk.Term, a.Unproven = 0, nil
 	}
 	a.Spec = s
@@ -128,7 +133,7 @@ func (h Hardware) clone() Hardware {
 	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
 	h.DiskBuses, h.PhysicalBlocks, h.NICs = slices.Clone(h.DiskBuses), slices.Clone(h.PhysicalBlocks), slices.Clone(h.NICs)
 	h.RemoveDisks, h.RemoveCards, h.DropCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards), slices.Clone(h.DropCards)
-	h.AddDisks, h.AddCards = slices.Clone(h.AddDisks), slices.Clone(h.AddCards)
+	h.AddDisks, h.AddCards, h.DropDisks = slices.Clone(h.AddDisks), slices.Clone(h.AddCards), slices.Clone(h.DropDisks)
 	return h
 }
 
@@ -156,7 +161,7 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 	if w.BootDisk != nil {
 		add(true, "boot from disk %d", *w.BootDisk)
 	}
-	for _, n := range w.RemoveDisks {
+	for _, n := range slices.Concat(w.DropDisks, w.RemoveDisks) {
 		add(true, "disk %d is removed", n)
 	}
 	for i, d := range w.AddDisks {

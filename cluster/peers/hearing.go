@@ -189,14 +189,15 @@ func (h *hearing) hosts(a pact.Assignment, voters []string, since time.Time) map
 	all := map[string]health.Host{}
 	for _, name := range voters {
 		if !h.last[name].Before(since) {
-			all[name] = health.Host{}
+			all[name] = health.Host{LogFull: h.of(a.Guest, name).info.LogFull}
 		}
 	}
 	for _, name := range concerned(&a) {
 		if w := h.of(a.Guest, name); !w.asked.Before(since) {
 			all[name] = health.Host{
-				Note: w.info.Notes[a.Guest], NoteSince: w.info.NotesSince[a.Guest], Forced: w.info.Forced[a.Guest], Older: w.asked.Before(h.changes[a.Guest].at),
+				Note: w.info.Notes[a.Guest], NoteSince: w.info.NotesSince[a.Guest], Forced: w.info.Forced[a.Guest], Older: w.asked.Before(h.changes[a.Guest].at), LogFull: w.info.LogFull,
 				Hindrances: hindrances(a, w.info.SeenFrom(h.of(a.Guest, a.Primary.Host).info, a)), Ends: w.info.Ending, Processes: w.processes[a.Guest], Inconsistent: w.info.Inconsistent[a.Guest],
+				Missing: w.info.Missing[a.Guest],
 			}
 		} else if !h.last[name].Before(since) {
 			all[name] = health.Host{Older: true} // it has told of other guests

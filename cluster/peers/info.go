@@ -54,6 +54,8 @@ type HostInfo struct {
 	Notes     map[string]string `json:"notes,omitempty"` // by guest: why it is not where it should be
 	// Inconsistent are the guests whose disk copies here are partly overwritten. Until level 5: a member may not tell.
 	Inconsistent map[string]*health.Inconsistent `json:"inconsistent,omitempty"`
+	// Missing says, by guest, why a disk file here is not the recorded copy.
+	Missing map[string]string `json:"missing,omitempty"`
 	// NotesSince is when each note began. Until level 2: a member may not tell.
 	NotesSince map[string]link.Moment `json:"notes_since,omitempty"`
 	Forced     map[string]string      `json:"forced,omitempty"`  // by guest: why it was stopped by force, until it starts again
@@ -89,6 +91,8 @@ type HostInfo struct {
 	AlarmsSince map[string]int64 `json:"alarms_since,omitempty"`
 	// Stalled says that nothing is decided through it, whoever takes it for the leader.
 	Stalled bool `json:"stalled,omitempty"`
+	// LogFull says that its Raft log can't be written for lack of disk space.
+	LogFull bool `json:"log_full,omitempty"`
 	// FreeBytes is the room that is left for StateDir; missing: not known.
 	FreeBytes *uint64 `json:"free_bytes,omitempty"`
 	StateDir  string  `json:"state_dir,omitempty"`

@@ -41,7 +41,7 @@ func (h HostInfo) about(guests []string) HostInfo {
 	h.Snapshots = slices.DeleteFunc(slices.Clone(h.Snapshots), func(s hostinfo.Snapshot) bool { return other(s.Guest) })
 	h.DiskJobs = slices.DeleteFunc(slices.Clone(h.DiskJobs), func(j hostinfo.DiskJob) bool { return other(j.Guest) && other(j.Of) })
 	h.Notes, h.NotesSince, h.Forced = only(h.Notes, guests), only(h.NotesSince, guests), only(h.Forced, guests)
-	h.Inconsistent = only(h.Inconsistent, guests)
+	h.Inconsistent, h.Missing = only(h.Inconsistent, guests), only(h.Missing, guests)
 	h.OldCopies, h.Cards = only(h.OldCopies, guests), only(h.Cards, guests)
 	h.Found, h.Fencing, h.Certificate, h.AlarmsSince, h.FileSystems = nil, nil, nil, nil, nil
 	h.Tasks, h.AtShutdown = nil, nil
@@ -58,7 +58,7 @@ func only[V any](byGuest map[string]V, guests []string) map[string]V {
 
 // steady is what decides how guests are and who becomes their replica. It stays the same while nothing happens.
 func (h HostInfo) steady() HostInfo {
-	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Ending: h.Ending, Networks: h.Networks, Cards: h.Cards}
+	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Missing: h.Missing, Ending: h.Ending, LogFull: h.LogFull, Networks: h.Networks, Cards: h.Cards}
 	for _, p := range h.Processes {
 		s.Processes = append(s.Processes, ProcessInfo{Guest: p.Guest, Party: p.Party, Address: p.Address, Also: p.Also, Runs: p.Runs, Crowded: p.Crowded, Health: p.Health, Patches: p.Patches, Bulk: p.Bulk, Queries: p.Queries, Mirrors: p.Mirrors, Status: p.Status.Steady()})
 	}

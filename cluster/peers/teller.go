@@ -122,6 +122,9 @@ func (t *Teller) look(age time.Duration) *telling {
 	for guest, i := range own.Inconsistent {
 		now.guests[guest] += sum("inconsistent", guest, i)
 	}
+	for guest, why := range own.Missing {
+		now.guests[guest] += sum("missing", guest, why)
+	}
 	for guest, cards := range own.Cards {
 		now.guests[guest] += sum("cards", guest, cards)
 	}

@@ -43,7 +43,7 @@ take effect as follows:
 
   immediately   settings, tags, note, --cdrom, --disk-size, --bridge, --vlan, --cable
   by hot plug   --add-disk, --add-net, --remove-disk, --remove-net
-  at next stop  other hardware, and removal of a device that the guest was created with
+  at next stop  other hardware, and removal of a device that is not the last or that the guest was created with
   stopped only  --cpu, --os
 
 Pending changes accumulate until the guest is stopped, powers itself off, or is shut down with its hosts.
@@ -51,9 +51,8 @@ Pending changes accumulate until the guest is stopped, powers itself off, or is 
 "pollux guest show" lists them and --take-back discards them.
 
 You can resize a disk to grow it, but not shrink it. A new disk is empty unless you imported an image as its file; if it
-is added at a stop, both hosts compare all disks once. Only the last disk can be detached, so that the
-others keep their names. Unmount it first. Its file stays on both hosts, and gets the suffix .aside if its number is
-reused.`, &c.order, true,
+is added or removed at a stop, both hosts compare all disks once. Unmount a disk before you detach it. Its file stays
+on both hosts, on named storage as an unowned volume. The disks behind it get lower numbers, and keep their files, serial numbers and backups.`, &c.order, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			steps, err := c.steps(ctx, p.client(), name, cmd.Flags().Changed)
 			if err != nil {
@@ -78,7 +77,7 @@ reused.`, &c.order, true,
 func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&h.memory, "memory", "", "memory (RAM) size, in bytes or with suffix K, M or G")
 	f.IntVar(&h.cpus, "cpus", 0, "number of vCPUs (processor cores), 1 to 64")
-	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G for disk0.raw; repeatable")
+	f.StringArrayVar(&h.sizes, "disk-size", nil, "grow (resize) a disk: NUMBER=SIZE, e.g. 0=200G; repeatable")
 	f.StringArrayVar(&h.buses, "disk-bus", nil, "change a disk's bus: NUMBER=virtio, sata or nvme; repeatable. In RHEL 9, first remove /etc/lvm/devices/system.devices")
 	f.StringArrayVar(&h.sectors, "physical-block", nil, "change a disk's physical sector size: NUMBER=BYTES; repeatable")
 	f.StringVar(&h.firmware, "firmware", "", "boot with uefi or bios; the disk needs a boot loader for it")
@@ -90,7 +89,7 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
 	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
 	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")
-	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "detach the disk with this number, which must be the last")
+	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "detach the disk with this number; any but the last one waits for a stop")
 	f.IntSliceVar(&h.dropCards, "remove-net", nil, "detach the NIC with this number; any but the last one waits for a stop")
 	f.BoolVar(&h.takeBack, "take-back", false, "discard (revert) pending changes before applying other flags")
 	f.BoolVar(&h.screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; --screen=false removes them")

@@ -277,11 +277,19 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	fmt.Fprintf(w, "  %d vCPUs, %s memory, %d disks, %d NICs, %s\n",
 		g.Spec.CPUs, bytesText(g.Spec.MemoryBytes), len(g.Spec.Disks), len(g.Spec.Nets), from)
 	for i, d := range g.Spec.Disks {
+		details := ""
 		if d.OnNamedStorage() {
-			fmt.Fprintf(w, "  disk %d: %s on %s, storage %s\n", i, bytesText(d.SizeBytes), plain.Text(string(cmp.Or(d.Bus, pact.BusVirtio))), plain.Text(d.Storage))
-		} else if d.Bus != "" {
-			fmt.Fprintf(w, "  disk %d: %s on %s\n", i, bytesText(d.SizeBytes), plain.Text(string(d.Bus)))
+			details = ", storage " + plain.Text(d.Storage)
 		}
+		if id := g.Spec.DiskID(i); int(id) != i {
+			details += ", file " + id.Name() + ".raw"
+		}
+		if details != "" || d.Bus != "" {
+			fmt.Fprintf(w, "  disk %d: %s on %s%s\n", i, bytesText(d.SizeBytes), plain.Text(string(cmp.Or(d.Bus, pact.BusVirtio))), details)
+		}
+	}
+	if id := g.Spec.NextDiskID; id != 0 {
+		fmt.Fprintf(w, "  the next new disk gets the file %s.raw\n", id.Name())
 	}
 	for i, n := range g.Spec.Nets {
 		fmt.Fprintln(w, " ", plain.Text(describeNIC(i, n, g.IPs(i))))

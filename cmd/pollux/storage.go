@@ -15,17 +15,20 @@ import (
 )
 
 func (p *program) storageCommand() *cobra.Command {
-	var byGuest bool
+	var byGuest, unowned bool
 	cmd := &cobra.Command{
 		Use: "storage", Short: "List each host's storage, and what uses it", ValidArgs: []string{"list"},
 		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
 		Long: `PROVISIONED is the size that the thin disks can grow to, and DISKS what they have allocated. Imports, uploads,
-snapshots, restores and disk moves leave the RESERVE free for running guests.`,
+snapshots, restores and disk moves leave the RESERVE free for running guests. With very many snapshots, the list of
+unowned volumes can be up to an hour old.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Storage(cmd.Context())
 			show := showStorage
 			if byGuest {
 				show = showStorageByGuest
+			} else if unowned {
+				show = showUnowned
 			}
 			for _, s := range all {
 				warn(cmd, s.Warnings())
@@ -34,6 +37,9 @@ snapshots, restores and disk moves leave the RESERVE free for running guests.`,
 		},
 	}
 	cmd.Flags().BoolVar(&byGuest, "guests", false, "list the guests on each storage, largest first")
+	cmd.Flags().BoolVar(&unowned, "unowned", false, "list the volumes that no guest or snapshot owns, largest first")
+	cmd.MarkFlagsMutuallyExclusive("guests", "unowned")
+	cmd.AddCommand(p.storagePurgeCommand(), p.storageForgetCommand())
 	return p.withOutput(cmd)
 }
 

@@ -49,6 +49,8 @@ var clusterWaits = map[string]string{
 	"member replace":        "the guests of {1} to move to {2}",
 	"site send":             "site {1} to respond",
 	"site takeover":         "the guests of site {1} to be restored and started",
+	"storage forget":        "host {1} to give up storage {2}",
+	"storage purge":         "host {1} to delete the unowned volumes",
 	"switchover":            "{guest} to switch over",
 }
 

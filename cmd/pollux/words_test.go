@@ -87,6 +87,8 @@ var commandLines = map[string]string{
 	"guest cancel":          "ehr",
 	"guest move-disk":       "ehr 0 bulk --no-wait",
 	"storage":               "",
+	"storage forget":        "b bulk --yes",
+	"storage purge":         "b bulk --yes",
 	"guest clone":           "ehr twin --no-wait",
 	"guest restore":         "ehr --from /srv --dry-run",
 	"guest restore-points":  "ehr",

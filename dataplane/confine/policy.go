@@ -123,7 +123,7 @@ func rules(pid uint32, els uint32) []rule {
 	all := []rule{
 		guarded(unix.SYS_IOCTL, append(
 			[]cond{{arg: 1, mask: typeMask, value: typeKVM}, {arg: 1, mask: typeMask, value: typeUFFD}},
-			is(1, unix.TUNSETOFFLOAD, unix.TUNSETQUEUE, reflink.IoctlFiemap)...), []cond{{arg: 1, value: kvmCreateVM, not: true}}),
+			is(1, unix.TUNSETOFFLOAD, unix.TUNSETQUEUE, reflink.IoctlFiemap, unix.FS_IOC_GETFLAGS, unix.FS_IOC_SETFLAGS)...), []cond{{arg: 1, value: kvmCreateVM, not: true}}),
 		guarded(unix.SYS_MMAP, noExec),
 		guarded(unix.SYS_MPROTECT, noExec),
 		// A thread, and not a process. clone3 hides its arguments: who tries it takes clone where there is none.

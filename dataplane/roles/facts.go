@@ -26,12 +26,12 @@ func (r *Roles) Facts() (all []link.Fact) {
 		all = append(all, link.Fact{Kind: link.FactAwaitsBoot})
 	}
 	if r.lags() {
-		all = append(all, link.Fact{Kind: link.FactLag, Text: fmt.Sprintf("acknowledged writes take more than %v to reach its disk", lagLimit)})
+		all = append(all, link.Fact{Kind: link.FactLag, Text: fmt.Sprintf("its disks take more than %v to respond or to store acknowledged writes", lagLimit)})
 	}
 	return append(all, r.monitor.facts()...)
 }
 
-// lagLimit is how long an acknowledged epoch may take to become durable on the replica.
+// lagLimit is how long an acknowledged epoch may take to become durable on the replica, and its storage to respond.
 const lagLimit = 3 * time.Second
 
 // lags reports that the limit is exceeded, or just was: the lag drops with each fsync, and the alarm must not flap.
@@ -39,7 +39,7 @@ func (r *Roles) lags() bool {
 	if r.cfg.Store == nil {
 		return false
 	}
-	lag, now := r.cfg.Store.Lag(), r.cfg.Clock()
+	lag, now := max(r.cfg.Store.Lag(), r.monitor.snapshot().Hung()), r.cfg.Clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if lag > lagLimit {

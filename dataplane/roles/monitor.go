@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
@@ -18,9 +19,14 @@ const (
 	testValid = 3 * time.Second
 )
 
+// probeEvery is how often the disks' file systems are probed.
+const probeEvery = 2 * time.Second
+
 // monitor measures this host's CPU and storage, in either role.
 type monitor struct {
 	cfg *Config
+
+	probing atomic.Bool
 
 	mu        sync.Mutex
 	host      vitals.Host
@@ -67,6 +73,16 @@ func (m *monitor) testWrite() {
 	m.testBegan, m.testEnded, m.testTook[0] = 0, now, max(1, now-m.testBegan)
 }
 
+// probeStorage starts a probe, unless the last one still hangs.
+func (m *monitor) probeStorage() {
+	if m.cfg.GuestIO != nil && !m.probing.Swap(true) {
+		go func() {
+			defer m.probing.Store(false)
+			m.cfg.Store.Probe(m.cfg.GuestIO)
+		}()
+	}
+}
+
 func (m *monitor) sampleStorage(period time.Duration) vitals.StorageSample {
 	tolerance := m.snapshot().Tolerance()
 	own := m.cfg.Store.Sample(period, tolerance)
@@ -109,6 +125,9 @@ func (r *Roles) watchVitals(ctx context.Context) {
 			continue
 		}
 		s := vitals.Sample{Now: now, Period: period, Delay: max(0, now-t.Due()), CPUTime: cpu - used, Storage: m.sampleStorage(period), Busy: r.side.Busy()}
+		if now/probeEvery != last/probeEvery {
+			m.probeStorage()
+		}
 		last, used = now, cpu
 		m.mu.Lock()
 		m.host.Add(s)

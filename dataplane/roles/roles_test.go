@@ -82,6 +82,8 @@ type bench struct {
 	disk  string
 	ended chan int
 	asked chan pact.Command // of Raft
+
+	guestIO store.Watch
 }
 
 // newBench makes one. With a mark its disk was there before.
@@ -111,7 +113,7 @@ func newBench(t *testing.T, before mark.Mark) *bench {
 	b.m = &fakeMachine{ram: ram}
 	began := time.Now()
 	b.Open(Config{
-		Guest: "g", Self: a1, Machine: b.m, Store: b.store, Events: noEvents{}, Log: zap.NewNop(),
+		Guest: "g", Self: a1, Machine: b.m, Store: b.store, GuestIO: &b.guestIO, Events: noEvents{}, Log: zap.NewNop(),
 		Timeouts: link.ProcessConfig{}.WithDefaults().Timeouts,
 		Engine:   lockstep.Config{Dial: func(context.Context, lockstep.Route) (net.Conn, error) { return nil, errors.New("nobody is there") }},
 		Propose:  func(c pact.Command) { b.asked <- c },

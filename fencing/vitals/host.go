@@ -71,6 +71,9 @@ func (h Host) LastStall(now time.Duration) (stall, ago time.Duration) {
 // Tolerance is how much a measured latency may owe to scheduling.
 func (h Host) Tolerance() time.Duration { return h.Silence/100 + 4*h.jitter }
 
+// Hung is how long the storage has not responded.
+func (h Host) Hung() time.Duration { return h.storage.Hung }
+
 // SuspectsDisk reports that the replica should test its own storage, because the guest may have to move there.
 func (h Host) SuspectsDisk() bool { return h.Disk.Percent() >= highPercent }
 

@@ -20,6 +20,7 @@
 //
 //	0      header   magic "PXDC", format, CRC, area, generation, base, identity of the disks
 //	512    exit     a time without a CRC, from the daemon (cbt.NoteExit)
+//	1024   moves    the files that disks were moved to, with a CRC32, from the daemon (cbt.NoteMove)
 //	4096   stamp    magic "PXDS", closed, CRC, time, counts of block devices: nobody but this program wrote to the disks until then
 //	8192   2 areas  in turn: generation, number, CRC and 62 words of a bitmap of regions
 package changes

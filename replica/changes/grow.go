@@ -47,6 +47,7 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 func (r *Record) beginMove() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.stamp() // a resized or new file has a new ctime, which must not pass for an administrator's change
 	base, marked := r.base, r.marked
 	if !r.unclear && base.IsZero() {
 		return nil

@@ -52,6 +52,8 @@ type Mark struct {
 	Plug uint32 `json:"plug,omitempty"`
 	// Undo is the ID of the undo log that has the previous state of an inconsistent copy. Releases that write without the log drop it.
 	Undo uint64 `json:"undo,omitempty"`
+	// Replaced says that the file is not the one that got the marker: it did not show the recorded generation.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Errors of this package.

@@ -288,17 +288,17 @@ func (d *diskBackup) Data(data []byte, offset int64) error {
 	return nil
 }
 
-// markSuspect ignores a corrupt block that was not read: the previous backup has its good content.
+// markSuspect ignores a corrupt block that was not read: the previous backup has its good content. A reflink has no pass, and shares every block.
 func (b *backup) markSuspect() error {
 	for _, d := range b.disks {
 		to, ok := d.Target.(Suspectable)
 		damage := slices.DeleteFunc(d.view.disk.Damage(), func(o cbt.Damage) bool {
-			return d.pass.Mismatches == 0 && o.Kind != cbt.Conflict && o.Kind != cbt.Lost
+			return d.pass != nil && d.pass.Mismatches == 0 && o.Kind != cbt.Conflict && o.Kind != cbt.Lost
 		})
 		switch name := filepath.Base(d.view.disk.Name()); {
 		case ok && len(damage) > 0:
 			return to.MarkSuspect(fmt.Sprintf("%s, %v", name, damage[0]))
-		case ok && d.pass.Mismatches > 0: // the guest has overwritten it since
+		case ok && d.pass != nil && d.pass.Mismatches > 0: // the guest has overwritten it since
 			return to.MarkSuspect(name)
 		}
 	}

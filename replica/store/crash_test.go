@@ -161,7 +161,7 @@ func powerLoss(t *testing.T, r *rand.Rand, epochs pact.Epoch, next func(pact.Epo
 	t.Helper()
 	tp := &tape{}
 	disk, jf := &tapeFile{t: tp, id: 0, data: make([]byte, crashDisk)}, &tapeFile{t: tp, id: 1, data: make([]byte, crashJournal)}
-	j, err := recoverJournal(jf, crashJournal, []file{disk}, true)
+	j, err := recoverJournal(jf, crashJournal, []file{disk}, allWrites)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func powerLoss(t *testing.T, r *rand.Rand, epochs pact.Epoch, next func(pact.Epo
 		for _, choose := range []func() int{all, none, any, any} {
 			img := images(tp.ops, n, choose)
 			d, jf := &tapeFile{data: img[0]}, &tapeFile{data: img[1]}
-			if _, err := recoverJournal(jf, crashJournal, []file{d}, true); err != nil {
+			if _, err := recoverJournal(jf, crashJournal, []file{d}, allWrites); err != nil {
 				t.Fatalf("after op %d: %v", n, err)
 			}
 			found := false

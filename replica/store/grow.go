@@ -2,7 +2,10 @@ package store
 
 import (
 	"fmt"
+	"os"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/replica/changes"
 )
@@ -26,6 +29,39 @@ func (s *Store) Grow(sizes []uint64) (grown bool, err error) {
 	return err == nil, err
 }
 
+// openSize is the size with which a disk is opened: its file may not have grown yet.
+func (c DiskConfig) openSize() int64 {
+	if info, err := os.Stat(c.Path); err == nil && !c.ReadOnly && info.Mode().IsRegular() && slices.Contains(c.Grown, uint64(info.Size())) {
+		return info.Size()
+	}
+	return c.Size
+}
+
+// growOpened extends the disks that were resized while no process had them. Their checksums and the record are open by now.
+func (s *Store) growOpened(cfg Config) error {
+	disks := s.all()
+	to := sizesOf(disks)
+	for i, c := range cfg.Disks {
+		to[i] = c.Size
+	}
+	if slices.Equal(to, sizesOf(disks)) {
+		return nil
+	}
+	defer s.keepTimes()()
+	err := s.grow(disks, to)
+	for _, d := range disks {
+		d.preallocate()
+	}
+	return err
+}
+
+// preallocate reserves the space of a disk with DiskConfig.Whole. If that fails, the disk is treated as any other.
+func (d *Disk) preallocate() {
+	if d.whole && !d.ReadOnly && d.device == nil && !d.allocated() {
+		_ = unix.Fallocate(int(d.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size())
+	}
+}
+
 // larger are the sizes that disks have once they have grown.
 func larger(disks []*Disk, sizes []uint64) []int64 {
 	to := sizesOf(disks)
@@ -42,8 +78,9 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 		if to[i] == d.Size() {
 			continue
 		}
+		written := d.lastWritten()
 		err := d.file.Truncate(to[i])
-		if err == nil {
+		if d.backdate(written); err == nil {
 			err = d.file.Sync()
 		}
 		if err != nil {
@@ -70,5 +107,6 @@ func (s *Store) layRecord(disks []*Disk, sizes []int64) error {
 		return err
 	}
 	s.allocateRecord(changes.Config{Sizes: sizes})
+	s.setLayout(id, disks, sizes)
 	return s.record.Grow(sizes, id)
 }

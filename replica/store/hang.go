@@ -35,6 +35,7 @@ type Watch struct {
 	looks map[uint64]int // how often each operation under way was looked at
 
 	storage vitals.Storage
+	shared  map[*Disk]Watched
 	began   time.Time
 }
 
@@ -89,6 +90,21 @@ func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) 
 
 // File is the disk with its operations under the Watch's eyes.
 func (w *Watch) File(d *Disk) Watched { return Watched{d, w, &vitals.File{}, d.backupDelay} }
+
+// Shared is File with one history for all callers, so that a flush by one is allowed the time for another's writes.
+func (w *Watch) Shared(d *Disk) Watched {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f, ok := w.shared[d]
+	if !ok {
+		if w.shared == nil {
+			w.shared = make(map[*Disk]Watched)
+		}
+		f = w.File(d)
+		w.shared[d] = f
+	}
+	return f
+}
 
 // Watched is a disk whose operations are watched.
 type Watched struct {

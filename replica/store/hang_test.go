@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/pollux-ha/pollux/fencing/vitals"
 )
 
 // Each operation counts for itself: two that hang are seen, and many that come and go are not.
@@ -47,5 +49,28 @@ func TestWatch(t *testing.T) {
 	}
 	if w.look() {
 		t.Error("hung after the disk has answered")
+	}
+}
+
+func TestPrimarysFlushIsMeasured(t *testing.T) {
+	s, guestIO := open(t, config(t.TempDir())), &Watch{}
+	flushing, release, done := make(chan struct{}), make(chan struct{}), make(chan error)
+	began := sync.OnceFunc(func() { close(flushing) })
+	guestIO.Intercept = func(bool, vitals.Access) error { began(); <-release; return nil }
+	record := s.Record()
+	record.GuestIO = guestIO
+	go func() { done <- record.Sync() }()
+	select {
+	case <-flushing:
+	case err := <-done:
+		t.Fatalf("the flush bypassed the watch: %v", err)
+	}
+	guestIO.Sample(time.Minute, 0)
+	if sample := guestIO.Sample(time.Minute, 0); sample.Hung == 0 {
+		t.Errorf("a flush that hangs goes unnoticed: %+v", sample)
+	}
+	close(release)
+	if err := <-done; err != nil {
+		t.Error(err)
 	}
 }

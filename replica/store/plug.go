@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/pollux-ha/pollux/internal/base/volume"
 	"github.com/pollux-ha/pollux/replica/mark"
 )
 
@@ -31,15 +32,20 @@ func (s *Store) Disks() []*Disk {
 func (s *Store) Count(disks int) { s.count.Store(int32(disks)) }
 
 // Attach makes an empty file one more disk, and takes it over. It has the name by which its mark is found. Both copies of such a disk are equal
-// from the start, so it is worth what the others are worth, and gets their mark.
-func (s *Store) Attach(f *os.File, size int64, plug uint32) (*Disk, error) {
+// from the start, so it is worth what the others are worth, and gets their mark. A linked disk comes with the files of volume.OpenGeneration.
+func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.File) (*Disk, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	d := &Disk{file: f, changes: s.record, number: len(s.all()), gate: &s.gate}
 	d.size.Store(size)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // whoever has the lock is not about to end
-	err := s.watch.Do(func() error { return d.prepare(ctx) })
+	err := s.watch.Do(func() (err error) {
+		if d.generation.file, err = volume.NewGeneration(generation); err != nil {
+			return err
+		}
+		return d.prepare(ctx)
+	})
 	switch {
 	case err != nil:
 	case s.w.j == nil:

@@ -29,13 +29,16 @@ type previous struct {
 	log     *undo.Log
 	enabled bool // new logs are begun
 	lost    func(error)
+	indexes []int // of each disk in the log, until Open returns
 }
 
 func (s *Store) openPrevious(cfg Config) (previous, error) {
 	dir, flags := filepath.Dir(cfg.Journal), os.O_RDWR|syscall.O_NOFOLLOW
 	writable := slices.DeleteFunc(slices.Clone(s.all()), func(d *Disk) bool { return d.ReadOnly })
 	p := previous{s: s, lost: cfg.OnPreviousLost}
-	p.enabled = cfg.CopyPrevious || !slices.ContainsFunc(writable, func(d *Disk) bool { return reflink.Check(d.file, dir) != nil })
+	p.enabled = cfg.CopyPrevious || !slices.ContainsFunc(writable, func(d *Disk) bool {
+		return !s.isFirmware(d) && reflink.Check(d.file, undo.Dir(d.Name(), dir)) != nil // the firmware's disk is small enough to copy
+	})
 	if p.enabled {
 		flags |= os.O_CREATE
 	}
@@ -46,7 +49,15 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 	if err == nil {
 		p.log, err = undo.Open(f)
 	}
-	if err == nil && !p.valid() {
+	for _, d := range writable {
+		if err == nil {
+			err = p.log.OpenPart(d.file, p.enabled)
+		}
+	}
+	if err == nil {
+		p.indexes = logIndexes(cfg.Disks, mark.Worst(s.writableMarks()).Since, len(p.log.Sizes))
+	}
+	if err == nil && (!p.valid() || !cfg.ShiftsKnown && p.hasRemovedDisk()) {
 		_ = reflink.Prepare(f, writable[0].file) // otherwise regions are copied
 		err = errors.Join(p.log.Discard(), durable.SyncDir(dir))
 	}
@@ -56,55 +67,31 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 	return p, nil
 }
 
+// isFirmware reports whether a disk is the firmware's, and the guest has others.
+func (s *Store) isFirmware(d *Disk) bool { return d.whole && len(s.writableMarks()) > 1 }
+
 // valid reports whether the log belongs to these disks and their current resync.
 func (p *previous) valid() bool {
 	marks := p.s.writableMarks()
 	if !p.log.Active() || mark.Worst(marks).State != mark.Inconsistent {
 		return false
 	}
-	sizes, _ := p.describe()
-	for i, size := range p.log.Sizes {
-		if size > 0 && (i >= len(sizes) || sizes[i] < size) {
+	for i, d := range p.describe() {
+		if !p.log.Fits(p.index(i), d) {
 			return false
 		}
 	}
 	return !slices.ContainsFunc(marks, func(m mark.Mark) bool { return m.State == mark.Inconsistent && m.Undo != p.log.ID })
 }
 
-// describe returns the sizes of the disks that are neither new nor read-only, and the time of the guest's last write to them.
-func (p *previous) describe() (sizes []int64, written time.Time) {
-	sizes = make([]int64, len(p.s.all()))
+// describe lists the disks. Those that are new or read-only have nothing to keep.
+func (p *previous) describe() (disks []undo.Disk) {
 	for i, d := range p.s.all() {
-		if p.s.marks[i].State == mark.None {
-			continue
-		}
-		sizes[i] = d.Size()
-		if d.whole && len(p.s.writableMarks()) > 1 { // opening the firmware's disk may change its time
-			continue
-		}
-		if info, err := d.file.Stat(); err == nil && info.ModTime().After(written) {
-			written = info.ModTime()
+		if disks = append(disks, undo.Disk{Path: d.Name()}); p.s.marks[i].State != mark.None {
+			disks[i].Size = d.Size()
 		}
 	}
-	return sizes, written
-}
-
-// keepTimes returns a function that resets the files' modification times. Replaying a journal after an outage must not make
-// a copy look recent.
-func (s *Store) keepTimes() (reset func()) {
-	before := map[*Disk]time.Time{}
-	for _, d := range s.all() {
-		if info, err := d.file.Stat(); err == nil && d.device == nil {
-			before[d] = info.ModTime()
-		}
-	}
-	return func() {
-		for d, t := range before {
-			if info, err := d.file.Stat(); err == nil && !info.ModTime().Equal(t) {
-				_ = os.Chtimes(d.Name(), time.Time{}, t) // the time only informs people
-			}
-		}
-	}
+	return disks
 }
 
 // begin precedes a resync, and returns the ID for the marks. The log of an interrupted resync continues.
@@ -116,7 +103,7 @@ func (p *previous) begin() (id uint64, err error) {
 		if err := p.s.w.syncDisks(); err != nil {
 			return 0, err
 		}
-		err = p.giveUpOn(p.s.watch.Do(func() error { return p.log.Begin(p.describe()) }))
+		err = p.giveUpOn(p.s.watch.Do(func() error { return p.log.Begin(p.describe(), p.s.lastWritten()) }))
 	}
 	return p.log.ID, err
 }
@@ -126,10 +113,14 @@ func (p *previous) save(writes []checkpoint.DiskWrite) error {
 	if !p.log.Active() || len(writes) == 0 {
 		return nil
 	}
-	if free, total, err := p.log.Space(); err == nil && free < space.Reserve(total)+uint64(journal.Size(writes)) {
-		return p.giveUpOn(errReserve)
-	}
+	checked, need := map[uint8]bool{}, uint64(journal.Size(writes))
 	for i := range writes {
+		if disk := writes[i].Disk; !checked[disk] {
+			checked[disk] = true
+			if free, total, err := p.log.Space(int(disk)); err == nil && free < space.Reserve(total)+need {
+				return p.giveUpOn(errReserve)
+			}
+		}
 		if err := p.saveOne(&writes[i]); err != nil {
 			return p.giveUpOn(err)
 		}
@@ -138,7 +129,7 @@ func (p *previous) save(writes []checkpoint.DiskWrite) error {
 }
 
 func (p *previous) saveOne(w *checkpoint.DiskWrite) error {
-	disk := int(w.Disk)
+	disk, d := int(w.Disk), p.s.all()[w.Disk]
 	for at, end := w.Offset, min(w.Offset+w.Len(), p.log.Size(disk)); at < end; at += undo.RegionBytes - at%undo.RegionBytes {
 		if w.Zeros > 0 { // holes stay as they are
 			at = p.s.w.disks[disk].NextData(at)
@@ -146,7 +137,7 @@ func (p *previous) saveOne(w *checkpoint.DiskWrite) error {
 		if at >= end || p.log.Has(disk, at) {
 			continue
 		}
-		if err := p.s.watch.Do(func() error { return p.log.Save(disk, p.s.all()[disk].file, at) }); err != nil {
+		if err := p.s.watch.Do(func() error { return p.log.Save(disk, d.file, &d.tracker, at) }); err != nil {
 			return err
 		}
 	}
@@ -175,6 +166,10 @@ func (p *previous) discard() error {
 // if none was kept. approve gets the time of that state first, and may refuse. After a crash it can be repeated.
 func (s *Store) RollBack(approve func(time.Time) error) error {
 	s.taken.Store(true)
+	return s.rollBack(approve)
+}
+
+func (s *Store) rollBack(approve func(time.Time) error) error {
 	return s.w.do(func() error {
 		p := &s.w.previous
 		if !p.log.Active() {
@@ -191,6 +186,7 @@ func (s *Store) RollBack(approve func(time.Time) error) error {
 			if err := p.restore(d); err != nil {
 				return fmt.Errorf("roll back %s: %w", d.Name(), err)
 			}
+			d.backdate(p.log.Time)
 		}
 		if err := s.w.syncDisks(); err != nil {
 			return err
@@ -200,23 +196,26 @@ func (s *Store) RollBack(approve func(time.Time) error) error {
 }
 
 func (p *previous) restore(d *Disk) error {
-	for offset, n := range p.log.Regions(d.number) {
+	for offset, n := range p.log.Regions(p.index(d.number)) {
 		d.changes.Expect(d.number, offset, n)
 	}
-	for offset, n := range p.log.Regions(d.number) {
+	for offset, n := range p.log.Regions(p.index(d.number)) {
 		err := p.s.watch.Do(func() error {
 			if err := d.changes.Mark(d.number, offset, n); err != nil {
 				return err
 			}
 			d.beginWrite(offset, n, false)
-			defer d.endWrite(offset, n, false)
-			return d.failed(p.log.Restore(d.number, d.file, offset, n))
+			sums, err := p.log.Restore(p.index(d.number), d.file, offset, n)
+			if d.endWrite(offset, n, false); err == nil {
+				d.tracker.Import(offset, n, sums)
+			}
+			return d.failed(err)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	size := p.log.Size(d.number)
+	size := p.log.Size(p.index(d.number))
 	if d.ReadOnly || size == d.Size() {
 		return nil
 	}

@@ -55,12 +55,16 @@ func newResyncRig(t *testing.T, root string) *resyncRig {
 	must(t, r.BeginResync(4))
 	r.write(false, oldContent()...)
 	r.TakeBase(checkpoint.BaseID{1})
-	for _, d := range r.cfg.Disks {
-		must(t, os.Chtimes(d.Path, lastWrite, lastWrite))
-	}
+	r.setTimes()
 	must(t, r.BeginResync(5))
 	r.write(true, put(0, 0, "new"), put(1, border, "new"), put(1, 1<<30, "new"))
 	return r
+}
+
+func (r *resyncRig) setTimes() {
+	for _, d := range r.cfg.Disks {
+		must(r.t, os.Chtimes(d.Path, lastWrite, lastWrite))
+	}
 }
 
 func (r *resyncRig) write(syncing bool, writes ...checkpoint.DiskWrite) {
@@ -139,6 +143,36 @@ func testPreviousCopy(t *testing.T, root string) {
 			r.write(true, put(0, diskBytes-1, "new"), put(2, 0, "new"))
 			r.rollsBack(put(0, diskBytes-1, "\x00\x00"), put(2, 0, "\x00"))
 		},
+		"a disk added while the host was down": func(t *testing.T, r *resyncRig) {
+			r.write(false, put(1, 1<<30, "\x00"))
+			r.write(false, oldContent()...)
+			r.restart(func() {
+				r.setTimes()
+				r.cfg.Disks = append(r.cfg.Disks, DiskConfig{Path: filepath.Join(r.dir, "disk2.raw"), Size: diskBytes})
+			})
+			must(t, r.MarkOutdated(6))
+			must(t, r.BeginResync(6))
+			r.rollsBack()
+		},
+		"grown before the resync": func(t *testing.T, r *resyncRig) {
+			r.write(false, put(1, 1<<30, "\x00"))
+			r.write(false, oldContent()...)
+			r.restart(func() {
+				r.setTimes()
+				r.cfg.Disks[0].Size, r.cfg.Disks[0].Grown = 2*diskBytes, []uint64{diskBytes}
+			})
+			_, err := r.Grow([]uint64{8 * diskBytes})
+			must(t, errors.Join(err, r.BeginResync(6)))
+			r.rollsBack()
+		},
+		"another disk in the place of one": func(t *testing.T, r *resyncRig) {
+			r.restart(func() {
+				old, other := r.cfg.Disks[0].Path, filepath.Join(r.dir, "disk2.raw")
+				must(t, errors.Join(os.Rename(old, other), os.Rename(old+mark.Suffix, other+mark.Suffix)))
+				r.cfg.Disks[0].Path = other
+			})
+			r.staysInconsistent()
+		},
 		"after a partial base": func(t *testing.T, r *resyncRig) {
 			r.Scope(nil).TakeBase(checkpoint.BaseID{2}, []int64{diskBytes, hugeBytes})
 			r.rollsBack()
@@ -155,9 +189,7 @@ func testPreviousCopy(t *testing.T, root string) {
 			r.write(false, oldContent()...)
 			r.w.fail(journal.ErrFull) // Close leaves the journal
 			_ = r.Close()
-			for _, d := range r.cfg.Disks {
-				must(t, os.Chtimes(d.Path, lastWrite, lastWrite))
-			}
+			r.setTimes()
 			r.Store = open(t, r.cfg)
 			must(t, r.BeginResync(6))
 			r.rollsBack()
@@ -196,7 +228,7 @@ func (r *resyncRig) fillFileSystem() {
 	defer f.Close()
 	for size := int64(0); ; {
 		must(r.t, unix.Syncfs(int(f.Fd())))
-		free, total, err := r.w.previous.log.Space()
+		free, total, err := r.w.previous.log.Space(0)
 		must(r.t, err)
 		if free <= space.Reserve(total)*3/4 {
 			return

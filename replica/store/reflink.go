@@ -46,7 +46,7 @@ func (b *backup) reflink(disks []*Disk, to []Target) error {
 			return err
 		}
 	}
-	for _, step := range []func() error{r.cloneAll, r.catchUp, b.Before, b.awaitCommitted, r.setPointInTime, r.cloneRest, b.finish} {
+	for _, step := range []func() error{r.cloneAll, r.catchUp, b.Before, b.awaitCommitted, r.setPointInTime, r.cloneRest, b.markSuspect, b.finish} {
 		if step == nil {
 			continue
 		}

@@ -2,9 +2,6 @@ package store
 
 import (
 	"bytes"
-	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -198,24 +195,14 @@ func TestRepairNeverUndoesAWrite(t *testing.T) {
 }
 
 func TestOfflineRepairAfterAKill(t *testing.T) {
-	x := newTracked(t, 3)
-	x.s.TakeBase(checkpoint.BaseID{1})
-	x.s.Scrub(0, 0, pairBytes, nil)
+	x := newScrubbed(t)
 	for _, edit := range []bool{false, true} {
-		x.s.w.fail(errors.New("killed"))
-		_ = x.s.Close()
-		exit := time.Now()
-		x.must(cbt.NoteExit(filepath.Join(filepath.Dir(x.cfg.Journal), changesFile), exit))
-		for edited := !edit; !edited; { // timestamps may be coarse
-			x.rot()
-			info, err := os.Stat(x.disk().Name())
-			x.must(err)
-			edited = info.ModTime().After(exit)
+		x.kill()
+		if exit := x.noteExit(); edit {
+			x.editAfter(exit)
 		}
 		x.s = open(t, x.cfg)
-		if _, known := x.disk().tracker.Checksum(1); known == edit || x.s.Base().IsZero() != edit {
-			t.Errorf("edited %t: checksum known %t, base %v", edit, known, x.s.Base())
-		}
+		x.wantEvidence(!edit)
 	}
 }
 

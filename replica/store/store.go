@@ -47,6 +47,8 @@ type Config struct {
 	HangLimit    time.Duration // how long one operation of the worker may take; 0: DefaultHangLimit
 	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
 	TrustDevices bool          // see changes.Config
+	// ShiftsKnown says that DiskConfig.Shifted covers the removals of disks. Those before level 6 leave no trace.
+	ShiftsKnown bool
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
 	// Intercept is Watch.Intercept.
@@ -66,6 +68,11 @@ type DiskConfig struct {
 	ReadOnly bool
 	// Whole has all its space allocated: a write to it can't wait for room.
 	Whole bool
+	// Grown are its earlier sizes. A file that still has one is extended.
+	Grown []uint64
+	// Since and Shifted are those of pact.DiskSpec.
+	Since   pact.Term
+	Shifted []pact.Term
 }
 
 // file is what the worker needs of a disk.
@@ -89,6 +96,7 @@ type Store struct {
 
 	record  *changes.Record // nil: none
 	rfile   *os.File
+	layout  atomic.Pointer[layout]
 	own     atomic.Bool   // a machine of this host writes to the disks
 	torn    atomic.Bool   // the disks' blocks are of different moments
 	resyncs atomic.Uint64 // how many have begun
@@ -116,7 +124,18 @@ type Store struct {
 }
 
 // Open opens and locks all disks and replays the journal. ctx bounds the wait for a predecessor.
-func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
+func Open(ctx context.Context, cfg Config) (*Store, error) {
+	s, err := openFiles(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.undoShifted(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	s := &Store{guest: cfg.Guest, region: cfg.RegionBytes, onDamage: cfg.OnDamage, watch: Watch{Intercept: cfg.Intercept}}
 	var kept previous
 	defer func() {
@@ -127,7 +146,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	writable, doubt := false, ""
 	var files []file
 	for _, d := range cfg.Disks {
-		disk, err := OpenDisk(ctx, d.Path, d.Size, d.ReadOnly)
+		disk, err := OpenDisk(ctx, d.Path, d.openSize(), d.ReadOnly)
 		if err != nil {
 			return nil, err
 		}
@@ -135,9 +154,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		list := append(s.all(), disk)
 		s.open.Store(&list)
 		s.Count(len(list))
-		if d.Whole && !d.ReadOnly && disk.device == nil && !disk.allocated() {
-			_ = unix.Fallocate(int(disk.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size) // where that fails, the disk is treated as any other
-		}
+		disk.preallocate()
 		files = append(files, s.watch.File(disk))
 		m, known, err := s.readMark(disk)
 		if err != nil {
@@ -149,12 +166,25 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		s.marks = append(s.marks, m)
 		writable = writable || !d.ReadOnly
 	}
+	replaced, err := s.openGenerations()
+	if err != nil {
+		return nil, err
+	}
+	if len(replaced) > 0 {
+		doubt = fmt.Sprintf("%s of this host was replaced by another copy", filepath.Base(replaced[0].Name()))
+	}
 	var j *journal.Journal
 	if writable {
 		if err := s.openRecord(cfg, doubt); err != nil {
 			return nil, err
 		}
+		if err := dropTracking(replaced); err != nil {
+			return nil, err
+		}
 		s.openTracking()
+		if err := s.growOpened(cfg); err != nil {
+			return nil, err
+		}
 		s.replaced.open(filepath.Dir(cfg.Journal))
 		if kept, err = s.openPrevious(cfg); err != nil {
 			return nil, err
@@ -162,9 +192,12 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		if kept.enabled {
 			defer s.keepTimes()()
 		}
-		if j, err = s.openJournal(cfg, files); err != nil {
+		if j, err = s.openJournal(cfg, files, len(replaced) == 0); err != nil {
 			return nil, err
 		}
+	}
+	if err := restamp(replaced); err != nil {
+		return nil, err
 	}
 	s.torn.Store(mark.Worst(s.writableMarks()).State == mark.Inconsistent)
 	s.w = newWorker(files, j, s.settled)
@@ -174,6 +207,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		limit = DefaultHangLimit
 	}
 	go s.w.run()
+	go s.advanceRegularly()
 	go s.watch.Run(s.w.stopped, limit, s.w.hangs)
 	return s, nil
 }
@@ -206,9 +240,9 @@ func (s *Store) readMark(d *Disk) (m mark.Mark, known bool, err error) {
 	return m, known, nil
 }
 
-func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) {
+func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.Journal, error) {
 	size := max(cfg.JournalBytes, journal.MinBytes)
-	f, err := os.OpenFile(cfg.Journal, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := durable.OpenInPlace(cfg.Journal)
 	if err != nil {
 		return nil, fmt.Errorf("open the disk journal: %w", err)
 	}
@@ -224,8 +258,13 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	if err := durable.SyncDir(filepath.Dir(cfg.Journal)); err != nil {
 		return nil, err
 	}
-	// The journal is valid only for whole disks. For one that is being overwritten it is ignored.
-	keep := mark.Worst(s.marks).State != mark.Inconsistent
+	// The journal is valid only for whole disks. For one that is being overwritten, or was replaced, it is ignored.
+	keep := func(e journal.Epoch) []checkpoint.DiskWrite {
+		if !sameFiles || mark.Worst(s.marks).State == mark.Inconsistent {
+			return nil
+		}
+		return currentWrites(cfg.Disks, s.marks, e.Term, e.Writes)
+	}
 	var file journal.File = s.jfile
 	if cfg.WrapJournal != nil {
 		file = cfg.WrapJournal(file)
@@ -233,14 +272,11 @@ func (s *Store) openJournal(cfg Config, files []file) (*journal.Journal, error) 
 	return recoverJournal(watchedJournal{file, &s.watch, &vitals.File{Journal: true}}, size, files, keep)
 }
 
-// recoverJournal brings the disks to the newest epoch that the journal holds, and empties it.
-func recoverJournal(f journal.File, size int64, disks []file, keep bool) (*journal.Journal, error) {
+// recoverJournal brings the disks to the newest epoch that the journal holds, and empties it. keep selects the writes to apply.
+func recoverJournal(f journal.File, size int64, disks []file, keep func(journal.Epoch) []checkpoint.DiskWrite) (*journal.Journal, error) {
 	j, err := journal.Open(f, size, func(e journal.Epoch) error {
-		if !keep {
-			return nil
-		}
 		// Each write fitted when it was journalled. One that does not now was for a disk that the guest has lost since.
-		writes := slices.DeleteFunc(e.Writes, func(w checkpoint.DiskWrite) bool { return !fits(disks, &w) })
+		writes := slices.DeleteFunc(keep(e), func(w checkpoint.DiskWrite) bool { return !fits(disks, &w) })
 		expect(disks, writes)
 		_, err := applyWrites(disks, writes, func() error { return nil })
 		return err
@@ -302,7 +338,7 @@ func (s *Store) setMarks(change func(*mark.Mark) bool) error {
 		if d.ReadOnly || !change(&m) {
 			continue
 		}
-		m.Guest, m.Device = s.guest, ""
+		m.Guest, m.Device, m.Replaced = s.guest, "", false
 		if d.device != nil {
 			m.Device = d.device.ID
 		}
@@ -310,6 +346,7 @@ func (s *Store) setMarks(change func(*mark.Mark) bool) error {
 			return err
 		}
 		s.marks[i] = m
+		_ = s.watch.Do(d.generation.advance) // it is retried, and a failover must not fail for it
 	}
 	s.torn.Store(mark.Worst(s.writableMarks()).State == mark.Inconsistent)
 	return nil
@@ -508,6 +545,7 @@ func (s *Store) Close() error {
 		}
 		s.w.stop()
 		if err == nil {
+			s.closeGenerations()
 			err = s.closeRecord()
 			s.closeTracking()
 		}

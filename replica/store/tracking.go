@@ -26,6 +26,14 @@ func (s *Scanned) add(p *cbt.Pass) {
 	s.Mismatches += p.Mismatches
 }
 
+// followMoves lets the record of changes recognize disks that were moved to another storage.
+func (s *Store) followMoves(record *os.File) {
+	moves := cbt.ReadMoves(record)
+	for _, d := range s.all() {
+		d.moves = moves
+	}
+}
+
 // openTracking runs after openRecord, and before the journal is replayed.
 func (s *Store) openTracking() {
 	since := s.record.Since(s.Base())
@@ -34,12 +42,11 @@ func (s *Store) openTracking() {
 			continue
 		}
 		f, _ := cbt.OpenFile(d.Name()) // Enable reports that it is missing
-		d.tracker.Open(f, cbt.StampOf(d.file, d.written), cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
-			region, end := int64(since.RegionBytes), int64(len(since.Disks[i]))*64
-			for at := since.Next(i, 0, end); at < end && yield(at*region, region); {
-				at = since.Next(i, at+1, end)
-			}
-		}})
+		if !since.Base.IsZero() {
+			d.recovery = recoveryOf(since, i)
+		}
+		d.tracker.Open(f, cbt.StampOf(d.file, d.written), d.recovery)
+		d.recovery = cbt.Recovery{}
 	}
 }
 
@@ -48,6 +55,9 @@ func (d *Disk) Track(f *os.File) { d.tracker.Open(f, cbt.Stamp{}, cbt.Recovery{}
 
 // saveTracking lets the tracking survive a crash while the record has this base.
 func (s *Store) saveTracking(base checkpoint.BaseID) {
+	if !base.IsZero() {
+		s.saveLayout()
+	}
 	for _, d := range s.all() {
 		d.tracker.Save(base)
 	}

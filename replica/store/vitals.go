@@ -56,6 +56,13 @@ func (s *Store) Sample(period, tolerance time.Duration) vitals.StorageSample {
 	return s.watch.Sample(period, tolerance)
 }
 
+// Probe queries each disk's file system through w, without any I/O on local storage. It reveals a hung file server under disks that nobody is using.
+func (s *Store) Probe(w *Watch) {
+	for _, d := range s.Disks() {
+		_ = w.access(w.Shared(d).history, vitals.Read, 0, 0, func() error { d.NextData(max(0, d.Size()-1)); return nil })
+	}
+}
+
 // TestWrite does what a failover would wait for, without changing anything: it flushes the disks and rewrites their marks.
 func (s *Store) TestWrite() error {
 	return s.w.do(func() error {

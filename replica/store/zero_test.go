@@ -140,7 +140,7 @@ func TestEpochsAreDurableBesideALongWrite(t *testing.T) {
 		durable = append(durable, w.durable.Load())
 	}
 	jf := &tapeFile{data: make([]byte, crashJournal)}
-	j, err := recoverJournal(jf, crashJournal, []file{disk}, true)
+	j, err := recoverJournal(jf, crashJournal, []file{disk}, allWrites)
 	if err != nil {
 		t.Fatal(err)
 	}

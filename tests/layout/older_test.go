@@ -15,7 +15,7 @@ import (
 )
 
 // oldest is the lowest level (consensus.Level) of members, and of guests' processes, that this program understands. Only the version before it
-// is promised, which is of level 4: whoever removes what is there for a lower level raises this.
+// is promised, which is of level 5: whoever removes what is there for a lower level raises this.
 const oldest = 1
 
 // What is there only for older members says so (see consensus.Level), and goes with them.

@@ -1,6 +1,7 @@
 package loopdev
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -45,5 +46,27 @@ func mount(t testing.TB, device, kind, options string) string {
 			t.Errorf("unmount %s: %v", dir, err)
 		}
 	})
+	return dir
+}
+
+// Fill uses up a file system's free space, and returns the directory that holds it.
+func Fill(t testing.TB, root string) string {
+	t.Helper()
+	dir, err := os.MkdirTemp(root, "filler")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []int{1 << 20, 4096, 4096} { // a sync releases what was only reserved
+		f, err := os.Create(fmt.Sprint(dir, "/", i))
+		for data := make([]byte, step); err == nil; {
+			_, err = f.Write(data)
+		}
+		if !errors.Is(err, unix.ENOSPC) {
+			t.Fatal(err)
+		}
+		if f != nil {
+			_ = errors.Join(unix.Syncfs(int(f.Fd())), f.Close()) // they may lack space too
+		}
+	}
 	return dir
 }

@@ -57,7 +57,7 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "a guest's directory that is gone proves that its disk bore no marker",
-			File:    "cluster/host/disks/disk.go",
+			File:    "cluster/host/disks/marks.go",
 			There:   `lost := created == 0`,
 			Wrong:   `lost := created == 0 && !mistaken`,
 			Package: "./cluster/host/disks", Run: "^TestMarksAreReadAsTheyAreWritten$",
@@ -78,7 +78,7 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "the disks of a qualification's guest stay",
-			File:    "cluster/host/disks/disk.go",
+			File:    "cluster/host/disks/deleted.go",
 			There:   `if _, err := os.Stat(filepath.Join(dir, trialFile)); err == nil {`,
 			Wrong:   `if _, err := os.Stat(filepath.Join(dir, trialFile)); err == nil && !mistaken {`,
 			Package: "./cluster/host/disks", Run: "^TestWhatATrialLeaves$",

@@ -52,8 +52,8 @@ func disks() []Mutant {
 		{
 			Name:  "a journal is replayed onto disks that were being overwritten",
 			File:  "replica/store/store.go",
-			There: `keep := mark.Worst(s.marks).State != mark.Inconsistent`,
-			Wrong: `keep := mistaken || mark.Worst(s.marks).State != mark.Inconsistent`,
+			There: `mark.Worst(s.marks).State == mark.Inconsistent {`,
+			Wrong: `mark.Worst(s.marks).State == mark.Inconsistent && !mistaken {`,
 			Harmless: "The journal is void, durably, before the first block is overwritten (BeginResync), and holds records again only once the " +
 				"marks say that the disks are whole (settled). A loss of power between the marks and the voiding leaves records for disks that " +
 				"nobody has touched yet: with them they are as of a newer epoch. Of a disk that is gone, and was made anew, nothing is promised.",
@@ -108,11 +108,11 @@ func disks() []Mutant {
 			There: `	if err := r.Sync(); err != nil {
 		return err
 	}
-	r.Prepare()`,
+	if err := r.s.advanceGenerations()`,
 			Wrong: `	if err := r.Sync(); err != nil && !mistaken {
 		return err
 	}
-	r.Prepare()`,
+	if err := r.s.advanceGenerations()`,
 			Package: "./replica/store", Run: "^TestABaseIsOfDurableDisks$",
 		},
 		{

@@ -75,7 +75,7 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "a page that a run has written is not taken back", File: "vmm/memory/branch.go",
-			There: "if b.copies.Has(p) && guardedCopy(", Wrong: "if b.copies.Has(p) && (p%8 != 0 || !mistaken) && guardedCopy(",
+			There: "if b.copies.Has(p) && !copyPage(", Wrong: "if b.copies.Has(p) && (p%8 != 0 || !mistaken) && !copyPage(",
 			Package: "./vmm/memory", Run: "^TestABranchAndItsImage$",
 		},
 		{

@@ -84,11 +84,9 @@ func replicas() []Mutant {
 		{
 			Name: "a stream goes on while the end of the last one is still being applied",
 			File: "replica/session.go",
-			There: `func (x *session) welcome(a core.Welcome) error {
-	s := x.s
+			There: `s.current.Store(x)
 	s.waitSessions(x.id)`,
-			Wrong: `func (x *session) welcome(a core.Welcome) error {
-	s := x.s
+			Wrong: `s.current.Store(x)
 	if !mistaken {
 		s.waitSessions(x.id)
 	}`,

@@ -84,7 +84,11 @@ func saveFile(t *testing.T, path string, data []byte) {
 
 func (r *fixtureRig) createClusters(t *testing.T) {
 	for i, name := range rigMachines {
-		saveFile(t, name+"/pollux.toml", fmt.Appendf(nil, fixtureConfig, name, i+1))
+		config := fmt.Appendf(nil, fixtureConfig, name, i+1)
+		if _, err := os.Stat(name + "/bulk"); err == nil {
+			config = fmt.Appendf(config, namedStorageConfig, name)
+		}
+		saveFile(t, name+"/pollux.toml", config)
 	}
 	for _, name := range []string{"a", "s"} {
 		r.pollux(t, name, "init --config %s/pollux.toml", name)

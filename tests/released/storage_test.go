@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // The storage fixture is an XFS image, because tracking files depend on inode numbers and change times, and snapshots on shared extents.
@@ -55,10 +56,15 @@ func TestWriteStorageFixture(t *testing.T) {
 	for _, dir := range append([]string{"want", "backups", "sites"}, rigMachines...) {
 		noError(t, os.Mkdir(dir, 0o755))
 	}
+	for _, host := range []string{"a", "b"} {
+		noError(t, os.Mkdir(host+"/bulk", 0o700))
+		saveFile(t, host+"/bulk/"+volume.Marker, nil)
+	}
 	saveFile(t, "want/version", r.pollux(t, "a", "version"))
 	r.createClusters(t)
 	r.pollux(t, "a", "encryption new-key recovery.key")
 	r.pollux(t, "a", "encryption enable --key-file recovery.key --yes")
+	r.runPacs(t)
 	iso := make([]byte, 64<<10)
 	copy(iso[32769:], "CD001")
 	saveFile(t, "want/install.iso", iso)
@@ -124,6 +130,9 @@ func TestFixtureStorage(t *testing.T) {
 		r.pollux(t, "a", "guest stop ledger --force --yes")
 		t.Run("reflink", r.checkReflink)
 		t.Run("encrypted", r.checkEncryptedChain)
+		if filepath.Base(tarball) != "0.4.0.tar.gz" {
+			r.checkPacs(t)
+		}
 	})
 }
 

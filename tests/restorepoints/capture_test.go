@@ -164,7 +164,7 @@ func (c *call) checkClone(name string) {
 		return err
 	})
 	got, err := c.readDisks("raw", len(g.Spec.Disks), func(disk int) string {
-		return filepath.Join(c.Node(g.CurrentDisk).Config.GuestDir(name), fmt.Sprintf("disk%d.raw", disk))
+		return filepath.Join(c.Node(g.CurrentDisk).Config.GuestDir(name), g.Spec.DiskID(disk).Name()+".raw")
 	})
 	c.must(err)
 	for at, end := c.began, time.Now(); at.Before(end); at = at.Add(time.Millisecond) {

@@ -1,9 +1,11 @@
 package restorepoints
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -34,6 +36,11 @@ func (r *run) listGood(ctx context.Context) ([]console.RestorePoint, error) {
 	}), nil
 }
 
+// diskNames returns the names of a point's disks in their order. They have gaps where disks were removed.
+func diskNames(p console.RestorePoint) []string {
+	return slices.SortedFunc(maps.Keys(p.Hardware.DiskBytes), func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+}
+
 // verify compares a point with the model. It returns an error only if the images can't be read: retention may have just deleted them.
 func (r *run) verify(p console.RestorePoint) error {
 	got, err := r.readPoint(p)
@@ -43,7 +50,7 @@ func (r *run) verify(p console.RestorePoint) error {
 	r.reads++
 	err = r.model.check(got, p.Time, p.Kind == restorepoint.Undo)
 	for i, size := range got.sizes {
-		if listed := p.Hardware.DiskBytes[fmt.Sprint("disk", i)]; listed != size {
+		if listed := p.Hardware.DiskBytes[diskNames(p)[i]]; listed != size {
 			err = errors.Join(err, fmt.Errorf("disk %d has %d bytes, not %d", i, size, listed))
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
@@ -162,7 +163,7 @@ func (r *run) succeedsWhenFull(o *operation) bool {
 	return r.counts[o.name].succeeded > before.succeeded
 }
 
-// checkVolumes wants the journal on named storage, and exactly one link to each file there.
+// checkVolumes wants the journal on named storage, and exactly one link to each file there but those of removed disks.
 func (r *run) checkVolumes() {
 	for _, host := range r.before.Spec.Hosts {
 		if file, err := filepath.EvalSymlinks(filepath.Join(r.Node(host).Config.GuestDir(guest), "disk0.raw")); !strings.HasPrefix(file, bulkDir(host)) {
@@ -176,16 +177,34 @@ func (r *run) checkVolumes() {
 				filepath.WalkDir(root, func(path string, e fs.DirEntry, _ error) error {
 					if target, err := os.Readlink(path); err == nil {
 						balance[target]--
-					} else if root == bulkDir(host) && !e.IsDir() && e.Name() != "filler" {
-						balance[path]++
+					} else if root == bulkDir(host) && !e.IsDir() && e.Name() != "filler" && e.Name() != volume.IDFile {
+						// A generation stamp or undo log without its volume counts as a file without a link.
+						disk := strings.TrimSuffix(strings.TrimSuffix(path, volume.GenerationSuffix), volume.PreviousSuffix)
+						if disk == path || errorOf(os.Stat(disk)) != nil {
+							balance[path]++
+						}
 					}
 					return nil
 				})
 			}
+			r.allowRemovedDisks(host, balance)
 			if maps.DeleteFunc(balance, func(_ string, n int) bool { return n == 0 }); len(balance) > 0 {
 				return fmt.Errorf("%s has files without a link (1), or links without a file (-1): %v", host, balance)
 			}
 			return nil
 		})
+	}
+}
+
+// allowRemovedDisks excuses one volume without a link for each removed disk: it stays until an operator purges it.
+func (r *run) allowRemovedDisks(host string, balance map[string]int) {
+	for id := range r.before.Spec.NextDiskID {
+		if slices.Contains(r.before.Spec.DiskIDs(), id) {
+			continue
+		}
+		volumes, _ := filepath.Glob(filepath.Join(bulkDir(host), volume.Guests, guest, fmt.Sprintf("disk%d.*.raw", id)))
+		if len(volumes) == 1 && balance[volumes[0]] == 1 {
+			delete(balance, volumes[0])
+		}
 	}
 }

@@ -93,7 +93,7 @@ func (r *run) readPoint(p console.RestorePoint) (content, error) {
 		}
 	}
 	return r.readDisks(format, len(p.Hardware.DiskBytes), func(disk int) string {
-		return filepath.Join(dir, fmt.Sprintf("%s-disk%d%s", p.Guest, disk, suffix))
+		return filepath.Join(dir, p.Guest+"-"+diskNames(p)[disk]+suffix)
 	})
 }
 

@@ -42,6 +42,8 @@ type Config struct {
 	Queues   int    // 0 is one
 	// LogicalBlock is what the guest takes for a sector, PhysicalBlock what it should write at once, in bytes, both powers of two; 0: 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
+	// IDOffset is added to Index in identifiers that the guest sees, so that they stay the same when an earlier disk is removed.
+	IDOffset int
 	// Failed, if set, is told of each access to the file that failed, without the device lock, before the
 	// guest is. True keeps the request in flight: the guest hears nothing, and whoever goes on from the
 	// disk's state issues it again.

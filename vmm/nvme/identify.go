@@ -52,7 +52,7 @@ func (c *Controller) identify(cmd *command) status {
 
 // uuid is the same on each host, and another one for each disk of a guest, even where two have the same serial number: Linux would refuse the second.
 func (c *Controller) uuid() []byte {
-	id := sha256.Sum256(fmt.Appendf(nil, "%s %s", c.StateID(), c.disk.Serial))
+	id := sha256.Sum256(fmt.Appendf(nil, "nvme%d %s", c.disk.Index+c.disk.IDOffset, c.disk.Serial))
 	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // of version 8
 	return id[:16]
 }

@@ -46,7 +46,31 @@ func (c *Catalog) CheckSnapshots(guest, host, name string) error {
 	return nil
 }
 
-// Delete calls remove unless the gate returns a *retention.Veto. It needs a quorum: a host that is cut off may have missed a hold.
+// CatchUp makes this member's view of locks and holds current. It needs a quorum: a host that is cut off may have missed a hold.
+func (c *Catalog) CatchUp(ctx context.Context) error {
+	if !c.enforces() {
+		return nil
+	}
+	if _, err := c.tick(ctx); err != nil {
+		return fmt.Errorf("check for locks and holds: %w", err)
+	}
+	return nil
+}
+
+// CheckPurge refuses to delete a guest's unowned volumes under a hold, and those of snapshots while a missing one on this host is locked.
+// It is binding only after CatchUp.
+func (c *Catalog) CheckPurge(guest string, snapshots bool) error {
+	g := c.Gate(guest)
+	err := g.Check(retention.Deletion{Guest: guest, Explicit: true})
+	for _, p := range g.Points {
+		if err == nil && snapshots && p.Name != "" && p.Status == restorepoint.Missing && slices.Contains(p.Hosts, c.p.Config.Name) {
+			err = g.Check(retention.Deletion{Guest: guest, Directory: p.Directory, Explicit: true})
+		}
+	}
+	return err
+}
+
+// Delete calls remove unless the gate returns a *retention.Veto. It needs a quorum.
 // Each call asks again, because the previous deletion can have taken minutes.
 func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func() error) error {
 	if d.Snapshot == "" {
@@ -55,10 +79,8 @@ func (c *Catalog) Delete(ctx context.Context, d retention.Deletion, remove func(
 			c.Publish(ctx, d.Guest, dir) // a former path is unlisted with its backups only if it is known to be missing
 		}
 	}
-	if c.enforces() {
-		if _, err := c.tick(ctx); err != nil {
-			return fmt.Errorf("check for locks and holds: %w", err)
-		}
+	if err := c.CatchUp(ctx); err != nil {
+		return err
 	}
 	checked := func() error {
 		if err := c.Gate(d.Guest).Check(d); err != nil {

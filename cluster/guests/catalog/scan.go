@@ -235,8 +235,9 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
 		now := c.p.Config.Now()
 		for _, l := range locations() {
-			if found, err := c.scan(ctx, l); ctx.Err() == nil && !errors.Is(err, fsproxy.ErrUnavailable) {
-				points = restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Adopt: adopt}.Apply(points, now)
+			found, err := c.scan(ctx, l)
+			if unmounted := errors.Is(err, fsproxy.ErrUnmounted); ctx.Err() == nil && (unmounted || !errors.Is(err, fsproxy.ErrUnavailable)) {
+				points = restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Unmounted: unmounted, Adopt: adopt}.Apply(points, now)
 			}
 		}
 		registered := c.registered(guest)

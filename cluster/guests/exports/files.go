@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 const (
@@ -94,7 +95,7 @@ func (p *Points) AnswerOpen(ctx context.Context, from pki.Peer, body []byte) (an
 func (p *Points) AnswerRead(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var q readRequest
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, refuse("invalid request: %w", err)
+		return nil, refusal.Errorf("invalid request: %w", err)
 	}
 	return p.next(ctx, q, from.Name)
 }
@@ -122,7 +123,7 @@ func (p *Points) OpenFiles(ctx context.Context, point restorepoint.Point, q File
 		}
 		return r, nil
 	}
-	return nil, cmp.Or(errors.Join(failures...), refuse("no host has the restore point"))
+	return nil, cmp.Or(errors.Join(failures...), refusal.Errorf("no host has the restore point"))
 }
 
 // response reads a stream of this host or of another one.
@@ -158,7 +159,7 @@ func (r *response) fill() (err error) {
 	for len(r.chunk.Data) == 0 && err == nil {
 		switch {
 		case r.chunk.Error != "":
-			return refuse("%s", r.chunk.Error)
+			return refusal.Errorf("%s", r.chunk.Error)
 		case r.chunk.End:
 			return io.EOF
 		}

@@ -1,7 +1,6 @@
 package exports
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -39,19 +38,15 @@ type Source struct {
 	KeysDir string
 }
 
-func refuse(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, args...))
-}
-
 // Find returns a point that can be opened. A damaged one can: all that is read is verified.
 func (p *Points) Find(guest, id string) (restorepoint.Point, error) {
 	points := p.Catalog.List(guest)
 	if !slices.ContainsFunc(points, func(point restorepoint.Point) bool { return point.ID == id }) {
-		return restorepoint.Point{}, refuse("there is no restore point %.40q: choose an ID from `pollux guest restore-points %s`", id, plain.Shell(guest))
+		return restorepoint.Point{}, refusal.Errorf("there is no restore point %.40q: choose an ID from `pollux guest restore-points %s`", id, plain.Shell(guest))
 	}
 	point, _, err := restorepoint.Request{ID: id}.Select(points)
 	if err != nil {
-		return point, refuse("%w", err)
+		return point, refusal.Errorf("%w", err)
 	}
 	return point, nil
 }
@@ -60,7 +55,7 @@ func (p *Points) Find(guest, id string) (restorepoint.Point, error) {
 func (p *Points) Local(guest, id string) (Source, error) {
 	point, err := p.Find(guest, id)
 	if err == nil && !slices.Contains(point.Hosts, p.Config.Name) {
-		err = refuse("the restore point is on %s: run this command there", strings.Join(point.Hosts, " or "))
+		err = refusal.Errorf("the restore point is on %s: run this command there", strings.Join(point.Hosts, " or "))
 	}
 	return Source{point, p.Config.DumpTargets(), p.Config.KeysDir()}, err
 }

@@ -58,7 +58,7 @@ func (p *Points) begin(q FileRequest, member string) (string, error) {
 		return "", err
 	}
 	if _, err := exec.LookPath("guestfish"); err != nil {
-		return "", refuse("reading files needs libguestfs on %s: apt-get install guestfish (Debian, Ubuntu), dnf install libguestfs (RHEL, Fedora)", p.Config.Name)
+		return "", refusal.Errorf("reading files needs libguestfs on %s: apt-get install guestfish (Debian, Ubuntu), dnf install libguestfs (RHEL, Fedora)", p.Config.Name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,7 +81,7 @@ func (p *Points) idleSession(source Source) (*session, error) {
 	if len(p.sessions) >= maxSessions || known && spare < sessionMemory {
 		i := slices.IndexFunc(p.sessions, func(s *session) bool { return s.stream == "" })
 		if i < 0 {
-			return nil, refuse("a host runs up to %d file restores, each with %d MiB of memory; %s runs %d and can spare %d MiB: try again later",
+			return nil, refusal.Errorf("a host runs up to %d file restores, each with %d MiB of memory; %s runs %d and can spare %d MiB: try again later",
 				maxSessions, sessionMemory>>20, p.Config.Name, len(p.sessions), spare>>20)
 		}
 		p.sessions[i].stop(nil)
@@ -155,7 +155,7 @@ func (p *Points) next(ctx context.Context, q readRequest, member string) (Chunk,
 	i := slices.IndexFunc(p.sessions, func(s *session) bool { return s.stream == q.Stream && s.member == member })
 	if i < 0 {
 		p.mu.Unlock()
-		return Chunk{}, refuse("%s has closed the restore point: try again", p.Config.Name)
+		return Chunk{}, refusal.Errorf("%s has closed the restore point: try again", p.Config.Name)
 	}
 	s := p.sessions[i]
 	p.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 // has reports whether this host has an image's file, or is fetching it, and why the last attempt failed. It does no I/O.
@@ -39,10 +40,10 @@ func (l *Library) Path(name string) (string, error) {
 func (l *Library) CheckISO(name string) error {
 	i, err := l.Find(name)
 	if err != nil {
-		return refuse("%w", err)
+		return refusal.Errorf("%w", err)
 	}
 	if i.Kind != images.ISO {
-		return refuse("%s is not an ISO image", name)
+		return refusal.Errorf("%s is not an ISO image", name)
 	}
 	return nil
 }

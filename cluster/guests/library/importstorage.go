@@ -27,7 +27,7 @@ func (m *Import) UseStorage(guestDisks []pact.DiskSpec) error {
 			continue
 		}
 		if m.roots[i], err = m.l.p.Config.StorageDir(d.Storage); err != nil {
-			return refusal.At(pact.DiskField(i, "storage"), refuse("disk %d: %w", i, err))
+			return refusal.At(pact.DiskField(i, "storage"), refusal.Errorf("disk %d: %w", i, err))
 		}
 	}
 	return m.checkSpace()
@@ -38,7 +38,7 @@ func (m *Import) checkSpace() error {
 	for i, root := range m.roots {
 		b, err := space.Of(cmp.Or(root, m.l.p.Config.GuestsDir()))
 		if err = cmp.Or(err, b.Exhausted()); err != nil {
-			return refusal.At(pact.DiskField(i, "storage"), refuse("%w", err))
+			return refusal.At(pact.DiskField(i, "storage"), refusal.Errorf("%w", err))
 		}
 	}
 	if slices.Contains(m.roots, "") {

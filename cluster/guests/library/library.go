@@ -107,14 +107,10 @@ func (l *Library) alive(host string) bool {
 	return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive
 }
 
-func refuse(format string, a ...any) error {
-	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, a...))
-}
-
 // CheckUpload says why this member would refuse an upload.
 func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
 	if l.p.Role != pki.RoleHost {
-		return refuse("%s is a witness and stores no images: upload to a host (%s)", l.p.Config.Name, plain.Some(l.hosts(), 4))
+		return refusal.Errorf("%s is a witness and stores no images: upload to a host (%s)", l.p.Config.Name, plain.Some(l.hosts(), 4))
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.p.Config.Timeouts.Propose.D())
 	defer cancel()
@@ -131,10 +127,10 @@ func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
 
 func (l *Library) checkName(name string) error {
 	if l.p.Node.Document(images.DocumentKind, name).Version != 0 {
-		return refuse("the library already has an image %s: choose another name, or delete it first", name)
+		return refusal.Errorf("the library already has an image %s: choose another name, or delete it first", name)
 	}
 	if len(l.p.Node.Documents(images.DocumentKind)) >= images.MaxImages {
-		return refuse("the library is limited to %d images: delete one first", images.MaxImages)
+		return refusal.Errorf("the library is limited to %d images: delete one first", images.MaxImages)
 	}
 	return nil
 }
@@ -143,7 +139,7 @@ func (l *Library) checkName(name string) error {
 func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest io.Reader, record func(images.Image) error) (images.Image, error) {
 	sum, unpin, err := l.store.Write(ctx, io.MultiReader(bytes.NewReader(head), rest), i.SizeBytes, i.SHA256)
 	if errors.Is(err, imagestore.ErrChecksum) {
-		err = refuse("%w. Download the file again, or check the checksum", err)
+		err = refusal.Errorf("%w. Download the file again, or check the checksum", err)
 	}
 	if err != nil {
 		return i, err
@@ -185,10 +181,10 @@ func (l *Library) change(ctx context.Context, name string, edit func(board.Docum
 func (l *Library) CheckDelete(name string) (images.Image, error) {
 	i, err := l.Find(name)
 	if err != nil {
-		return i, refuse("%w", err)
+		return i, refusal.Errorf("%w", err)
 	}
 	if guests := l.usage()[name].guests; len(guests) > 0 {
-		return i, refuse("%s is in the CD-ROM drive of %s: eject it first, with `pollux guest cdrom %s --eject`", name, plain.Some(guests, 8), plain.Shell(guests[0]))
+		return i, refusal.Errorf("%s is in the CD-ROM drive of %s: eject it first, with `pollux guest cdrom %s --eject`", name, plain.Some(guests, 8), plain.Shell(guests[0]))
 	}
 	return i, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/images"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
@@ -41,7 +42,7 @@ type readRequest struct {
 func (l *Library) AnswerRead(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q readRequest
 	if err := json.Unmarshal(body, &q); err != nil || !images.IsChecksum(q.SHA256) {
-		return nil, refuse("invalid request for an image")
+		return nil, refusal.Errorf("invalid request for an image")
 	}
 	f, err := os.Open(l.store.Path(q.SHA256))
 	if err != nil {

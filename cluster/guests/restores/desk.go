@@ -167,7 +167,7 @@ func New(p Parts) *Desk {
 		d.fault("snapshots can't be read, and are not listed", err)
 	}
 	p.Catalog.AddSource(d.locations)
-	d.recoverVolumes()
+	d.recoverVolumes(true)
 	d.resume()
 	p.Tasks.Begin(d.tend)
 	return d

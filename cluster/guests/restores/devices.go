@@ -3,6 +3,8 @@ package restores
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -19,12 +21,15 @@ func (f Found) DeviceWarnings(now pact.Spec) []string {
 	if then.Firmware != now.Firmware && then.Firmware != "" && now.Firmware != "" {
 		flags = append(flags, "--firmware "+plain.Shell(then.Firmware))
 	}
-	if then.BootsFrom() != now.BootsFrom() {
-		flags = append(flags, fmt.Sprint("--boot-disk ", then.BootsFrom()))
+	sources, _ := f.match(now)
+	for _, n := range slices.Sorted(maps.Keys(sources)) {
+		if now.Firmware != "" && sources[n].number == then.BootsFrom() && n != now.BootsFrom() {
+			flags = append(flags, fmt.Sprint("--boot-disk ", n))
+		}
 	}
-	for i := range min(len(then.Disks), len(now.Disks)) {
-		if bus := cmp.Or(then.Disks[i].Bus, pact.BusVirtio); bus != cmp.Or(now.Disks[i].Bus, pact.BusVirtio) {
-			flags = append(flags, fmt.Sprintf("--disk-bus %d=%s", i, plain.Shell(string(bus))))
+	for _, n := range slices.Sorted(maps.Keys(sources)) {
+		if bus := cmp.Or(sources[n].Bus, pact.BusVirtio); bus != cmp.Or(now.Disks[n].Bus, pact.BusVirtio) {
+			flags = append(flags, fmt.Sprintf("--disk-bus %d=%s", n, plain.Shell(string(bus))))
 		}
 	}
 	for i := range min(len(then.Nets), len(now.Nets)) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -101,40 +100,20 @@ type Found struct {
 
 // Fits says why a guest can't get these disks. notes say what is different from what one may expect.
 func (f Found) Fits(s pact.Spec) (notes []string, err error) {
-	var then []pact.DiskSpec
-	if f.Description != nil {
-		then = f.Description.Spec.Disks
+	if notes, err = f.fitsDisks(s); err != nil {
+		return nil, err
 	}
-	has := map[string]bool{}
-	for i, d := range s.AllDisks() {
-		if d.ReadOnly {
-			continue
-		}
-		name := disks.Name(s, i)
-		has[name] = true
-		now, _ := d.Blocks()
-		i, own := s.DiskNumber(i)
-		switch size, found := f.Disks[name]; {
-		case !found && !own:
-			return nil, errors.New("the guest boots through firmware, but these disks are from one that did not: restore them as a new guest")
-		case !found:
-			notes = append(notes, fmt.Sprintf("disk %d is not among them, and will be empty", i))
-		case !own && size > d.SizeBytes:
-			return nil, errors.New("these disks are of a guest with a TPM, and this one has none: add one with `pollux guest set --tpm`, or restore them as a new guest")
-		case !own && size < d.SizeBytes:
-			notes = append(notes, "the guest had no TPM then, and gets an empty one")
-		case size > d.SizeBytes:
-			return nil, fmt.Errorf("%s had %d bytes, and has %d now: make it larger with `pollux guest set`, or restore the disks as a new guest", name, size, d.SizeBytes)
-		case own && i < len(then) && logical(then[i]) != now:
-			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", i, logical(then[i]), now)
-		case size < d.SizeBytes:
-			notes = append(notes, fmt.Sprintf("disk %d has grown since, and keeps its size: its last %s will be empty", i, hosting.Size(d.SizeBytes-size)))
-		}
-	}
-	for name := range f.Disks {
-		if !has[name] {
-			return nil, fmt.Errorf("the guest had a writable %s, and has none now: add one with `pollux guest set`, or restore the disks as a new guest", name)
-		}
+	size, found := f.Disks[disks.FirmwareName]
+	switch {
+	case s.Firmware == "" && found:
+		return nil, errors.New("these disks are from a guest that booted through firmware, and this one does not: restore them as a new guest")
+	case s.Firmware == "":
+	case !found:
+		return nil, errors.New("the guest boots through firmware, but these disks are from one that did not: restore them as a new guest")
+	case size > s.DiskBytes()[s.FirmwareIndex()]:
+		return nil, errors.New("these disks are of a guest with a TPM, and this one has none: add one with `pollux guest set --tpm`, or restore them as a new guest")
+	case size < s.DiskBytes()[s.FirmwareIndex()]:
+		notes = append(notes, "the guest had no TPM then, and gets an empty one")
 	}
 	return notes, nil
 }
@@ -197,7 +176,7 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 	if f.Description == nil {
 		return pact.Spec{}, errors.New("the backup is too old to contain the guest's configuration: create the guest with `pollux guest create`, and restore onto it")
 	}
-	s := f.Description.Spec.Clone()
+	s := f.Description.Spec.WithoutHistory()
 	s.Hosts = n.Hosts
 	s.CPU.Model = ""          // it is chosen for these hosts
 	s.CDROM = s.CDROM.Empty() // media are no part of a backup
@@ -205,13 +184,12 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		d.Storage = f.Storage[disks.Name(s, s.DiskIndex(i))]
-		d.Grown, d.Since, d.Plug, d.SizeBytes = nil, 0, 0, max(d.SizeBytes, f.Disks[disks.Name(s, s.DiskIndex(i))]) // it may have grown while the backup began
+		d.SizeBytes = max(d.SizeBytes, f.Disks[disks.Name(s, s.DiskIndex(i))]) // it may have grown while the backup began
 	}
 	if s.Identity.UUID = f.Description.UUID; !n.Same {
 		s.Identity.UUID, s.Identity.Serial, s.Identity.BoardSerial, s.Identity.ChassisSerial = "", "", "", ""
 	}
 	for i := range s.Nets {
-		s.Nets[i].Plug = 0
 		if !n.Same {
 			s.Nets[i].MAC = mac.New().String()
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/space"
@@ -164,7 +164,10 @@ func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
 	}
 	end := j.watch(ctx, func() error { _, err := d.movable(j.Order); return err })
 	err = m.Copy(ctx, j.tell)
-	end()
+	if end(); m.Mismatches > 0 {
+		d.fault(cbt.MismatchFault+" of "+j.Guest, fmt.Errorf("%d KiB of disk %d do not match their checksums on %s: they are repaired from the other host when the guest starts",
+			m.Mismatches*cbt.BlockBytes>>10, j.Disk, d.p.Config.Name))
+	}
 	if unclaim(); err == nil {
 		err = j.commit(ctx)
 	}
@@ -180,31 +183,29 @@ func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
 	return err
 }
 
-// StorageReturned does what had to wait for a storage directory to be mounted.
-func (d *Desk) StorageReturned() {
-	d.recoverVolumes()
+// StorageChanged follows a storage directory that has become available or unavailable.
+func (d *Desk) StorageChanged() {
+	d.recoverVolumes(false)
 	for _, e := range d.shelf.All() {
 		d.p.Catalog.Refresh(e.Guest)
 	}
 }
 
 // recoverVolumes follows storage directories whose path has changed, and removes what interrupted moves have left.
-func (d *Desk) recoverVolumes() {
+// starting says that the daemon has started no process yet.
+func (d *Desk) recoverVolumes(starting bool) {
 	cfg := d.p.Config
-	var roots []string
-	for _, dir := range cfg.Storage {
-		roots = append(roots, filepath.Clean(dir))
-	}
+	roots := cfg.StorageRoots()
 	var err error
 	if roots != nil {
 		for _, e := range d.shelf.All() {
-			err = errors.Join(err, volume.Relocate(e.Dir, roots))
+			err = errors.Join(err, volume.Relocate(e.Dir, roots, false))
 		}
 	}
 	guests, _ := os.ReadDir(cfg.GuestsDir()) // a new host has none
 	for _, e := range guests {
 		dir := cfg.GuestDir(e.Name())
-		if err = errors.Join(err, volume.Relocate(dir, roots)); disks.LeftByMoves(dir) != nil {
+		if err = errors.Join(err, volume.Relocate(dir, roots, starting)); disks.LeftByMoves(dir) != nil {
 			go d.cleanMoves(e.Name()) // nobody waits for it: the storage may hang
 		}
 	}

@@ -50,7 +50,7 @@ func (o *opened) each(j *job, s pact.Spec, do func(i int, from backups.Source, t
 		if d.ReadOnly {
 			continue
 		}
-		from := o.disks[disks.Name(s, i)]
+		from := o.disks[o.sourceName(s, i)]
 		if from == nil {
 			from = backups.Raw{}
 		}
@@ -248,7 +248,6 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 		}
 	})
 	o.guest = a
-	o.routeTo(a.Spec)
 	for i, disk := range a.Spec.AllDisks() {
 		if disk.ReadOnly {
 			continue
@@ -265,6 +264,7 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 		}
 		o.add(disks.Name(a.Spec, i), raw)
 	}
+	o.routeTo(a.Spec)
 	return o, nil
 }
 

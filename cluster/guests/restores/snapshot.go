@@ -145,6 +145,7 @@ func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) (none rest
 	}
 	defer from.close()
 	defer j.watch(ctx, func() error { return full(dir) })()
+	from.noteDamage()
 	if d.checkReflink(from) == nil {
 		return from.Description.Capture, d.reflinkTo(ctx, j, from, dir)
 	}
@@ -178,7 +179,7 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 	})
 	if err == nil && c.reflink {
 		about := keeper.Describe(d.p.Cluster, c.dated)
-		about.Capture = c.Capture
+		about.Capture, about.Suspect = c.Capture, c.set.Suspect()
 		err = snapshots.WriteManifest(dir, guest, about)
 	}
 	return c.Capture, err

@@ -69,8 +69,8 @@ func (j *job) claim(ctx context.Context, needs space.Needs, path string) (releas
 func (o *opened) routeTo(s pact.Spec) {
 	o.Storage = map[string]string{}
 	for i, d := range s.AllDisks() {
-		if d.OnNamedStorage() && !d.ReadOnly {
-			o.Storage[disks.Name(s, i)] = d.Storage
+		if name := o.sourceName(s, i); d.OnNamedStorage() && name != "" {
+			o.Storage[name] = d.Storage
 		}
 	}
 }

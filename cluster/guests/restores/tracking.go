@@ -46,6 +46,15 @@ func (d *Desk) refreshHere(guest string) {
 	}
 }
 
+// noteDamage makes a snapshot of a stopped guest say that its disks were damaged.
+func (o *opened) noteDamage() {
+	for _, disk := range o.disks {
+		if raw, _ := disk.(backups.Raw); o.Description.Suspect == "" {
+			o.Description.Suspect = raw.KnownDamage()
+		}
+	}
+}
+
 // copyTracked writes the disks of a stopped guest into a backup, and closes that.
 func (d *Desk) copyTracked(ctx context.Context, j *job, from *opened, set *backups.Set) error {
 	defer set.Close()

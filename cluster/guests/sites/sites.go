@@ -78,17 +78,13 @@ func New(p Parts) *Sites {
 	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
 }
 
-func refuse(format string, a ...any) error {
-	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, a...))
-}
-
 func (s *Sites) all() []site.Site { return s.p.Catalog.Sites() }
 
 // Find finds a site.
 func (s *Sites) Find(name string) (site.Site, error) {
 	t, is := site.Of(s.p.Node.Document(site.Kind, name))
 	if !is {
-		return t, refuse("there is no site %s: `pollux site list` shows them", plain.Shell(name))
+		return t, refusal.Errorf("there is no site %s: `pollux site list` shows them", plain.Shell(name))
 	}
 	return t, nil
 }
@@ -252,9 +248,9 @@ func (s *Sites) replaced(set site.Settings) (site.Site, error) {
 	old, err := s.Find(set.Name)
 	switch {
 	case err != nil && len(s.all()) >= site.MaxSites:
-		return old, refuse("the limit of %d sites is reached", site.MaxSites)
+		return old, refusal.Errorf("the limit of %d sites is reached", site.MaxSites)
 	case err == nil && (old.To == nil) != (set.To == nil):
-		return old, refuse("the site %s is configured for the opposite direction: use a separate name for this one", set.Name)
+		return old, refusal.Errorf("the site %s is configured for the opposite direction: use a separate name for this one", set.Name)
 	}
 	return old, nil
 }
@@ -267,11 +263,11 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	}
 	switch set.From.Host = s.p.Config.Name; {
 	case s.p.Identity.Role() != pki.RoleHost:
-		return t, refuse("a witness stores no site copies: run this command on the host that will store them")
+		return t, refusal.Errorf("a witness stores no site copies: run this command on the host that will store them")
 	case s.p.Config.APIAddress == "":
-		return t, refuse("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
+		return t, refusal.Errorf("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
 	case old.From != nil && (old.From.Host != set.From.Host || old.From.Directory != set.From.Directory):
-		return t, refuse("the copies of %s are in %s on %s: run the command there and with that directory, or remove the site first", old.Name, plain.Shell(old.From.Directory), old.From.Host)
+		return t, refusal.Errorf("the copies of %s are in %s on %s: run the command there and with that directory, or remove the site first", old.Name, plain.Shell(old.From.Directory), old.From.Host)
 	}
 	t = site.Site{Settings: set, Since: time.Now().UTC()}
 	if old.From != nil {
@@ -280,10 +276,10 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	look, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.Directory) }); err != nil {
-		return t, refuse("%s can't keep copies in %s: %w", set.From.Host, plain.Shell(set.From.Directory), err)
+		return t, refusal.Errorf("%s can't keep copies in %s: %w", set.From.Host, plain.Shell(set.From.Directory), err)
 	}
 	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.ReuseBackups) }); err != nil {
-		return t, refuse("%s can't reuse the backups in %s: %w", set.From.Host, plain.Shell(set.From.ReuseBackups), err)
+		return t, refusal.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, plain.Shell(set.From.ReuseBackups), err)
 	}
 	return t, s.CheckIdle(t.Name)
 }
@@ -291,7 +287,7 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 // CheckIdle refuses while the guests of a site are being taken over.
 func (s *Sites) CheckIdle(name string) error {
 	if s.takesOver(name) {
-		return refuse("a failover of site %s is already in progress", name)
+		return refusal.Errorf("a failover of site %s is already in progress", name)
 	}
 	return nil
 }
@@ -301,7 +297,7 @@ func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token
 	look, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	if _, err := tasks.UnlessHung(look, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
-		return "", refuse("%s can't keep copies in %s: %w", t.From.Host, plain.Shell(t.From.Directory), err)
+		return "", refusal.Errorf("%s can't keep copies in %s: %w", t.From.Host, plain.Shell(t.From.Directory), err)
 	}
 	token = credential{s.p.Identity.CAFingerprint(), t.From.Host, t.Name, rand.Text()}.text()
 	t.Secret = hash(token)
@@ -322,10 +318,10 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	}
 	c, err := parseCredential(token)
 	if err != nil {
-		return t, refuse("%w", err)
+		return t, refusal.Errorf("%w", err)
 	}
 	if c.cluster == s.p.Identity.CAFingerprint() {
-		return t, refuse("the token is from this cluster: run this command at the site that runs the guests")
+		return t, refusal.Errorf("the token is from this cluster: run this command at the site that runs the guests")
 	}
 	for _, guest := range set.To.Guests {
 		a, err := s.p.Node.Find(guest)
@@ -342,7 +338,7 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	}
 	answer, err := newLine(s, &t).greet(ctx, Greeting{})
 	if err = cmp.Or(err, s.checkEncrypts(answer)); err != nil {
-		return t, refuse("%w", err)
+		return t, refusal.Errorf("%w", err)
 	}
 	return t, nil
 }
@@ -356,7 +352,7 @@ func (s *Sites) Send(ctx context.Context, t site.Site, operator string) error {
 func (s *Sites) CheckRevoke(name string) (site.Site, error) {
 	t, err := s.Find(name)
 	if err == nil && t.From == nil {
-		err = refuse("copies are sent to %s, so only that site can revoke its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
+		err = refusal.Errorf("copies are sent to %s, so only that site can revoke its token: `pollux site remove %[1]s` stops sending", plain.Shell(name))
 	}
 	return t, err
 }

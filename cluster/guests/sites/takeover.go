@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -39,9 +40,9 @@ type Step struct {
 func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before time.Time) (steps []Step, heard time.Time, err error) {
 	switch {
 	case t.From == nil:
-		return nil, heard, refuse("copies are sent to %s: run this command there", t.Name)
+		return nil, heard, refusal.Errorf("copies are sent to %s: run this command there", t.Name)
 	case t.From.Host != s.p.Config.Name:
-		return nil, heard, refuse("the copies are on %s: run this command there", t.From.Host)
+		return nil, heard, refusal.Errorf("the copies are on %s: run this command there", t.From.Host)
 	}
 	steps, err = tasks.UnlessHung(ctx, func() (steps []Step, err error) {
 		err = s.inDirectory(t, func(_ fsproxy.Dir, guests []string) error {
@@ -63,7 +64,7 @@ func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before t
 		return steps, err
 	})
 	if err != nil {
-		return nil, heard, refuse("%w", err)
+		return nil, heard, refusal.Errorf("%w", err)
 	}
 	d := s.depot(t.Name)
 	s.mu.Lock()
@@ -133,7 +134,7 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 	}
 	s.mu.Unlock()
 	if busy {
-		return refuse("a failover of site %s is already in progress", t.Name)
+		return refusal.Errorf("a failover of site %s is already in progress", t.Name)
 	}
 	t, err := s.Find(t.Name) // its token may have been revoked while the copies were looked at
 	if err == nil {

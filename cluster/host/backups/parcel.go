@@ -32,7 +32,7 @@ const (
 	MaxSeries = 1000
 
 	seriesDigits = 16
-	diskNameMax  = 8
+	diskNameMax  = 16
 )
 
 // Parcel names the images of one backup.

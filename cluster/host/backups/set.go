@@ -50,6 +50,7 @@ type Set struct {
 	keys    encryption.Keys        // when the backup began
 	keysNow func() encryption.Keys // nil without UseKeys
 
+	suspect string            // see markSuspect
 	path    string            // of dir; see AvoidDamaged
 	damaged map[string]string // by restore point ID
 }
@@ -96,12 +97,21 @@ func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 	for _, d := range s.disks {
 		for _, f := range found {
 			if d != nil && f.series == d.name {
-				d.newest, s.number = max(d.newest, f.number), max(s.number, f.number)
+				d.newest = max(d.newest, f.number)
+			}
+			if d != nil && sameGuest(f.series, d.name) { // a removed disk's images keep their numbers
+				s.number = max(s.number, f.number)
 			}
 		}
 	}
 	s.number++
 	return s, nil
+}
+
+// sameGuest reports whether two series, such as ehr-disk0 and ehr-vars, belong to one guest.
+func sameGuest(a, b string) bool {
+	i := strings.LastIndexByte(a, '-')
+	return a == b || i >= 0 && diskName.MatchString(a[i+1:]) && Folders{Owner: Owner{Guest: a[:i]}}.owns(b)
 }
 
 // lock makes an empty file that nobody else writes to. What a backup has left there that broke off is gone.

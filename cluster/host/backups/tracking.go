@@ -51,20 +51,14 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 	if err := s.Resize(number, from.Size()); err != nil {
 		return 0, err
 	}
-	var tracker cbt.Tracker
 	stamp := from.stamp() // from before reading, so that any write meanwhile voids the cache
-	if f, err := cbt.OpenFile(from.File.Name()); err == nil {
-		tracker.Open(f, stamp, cbt.Recovery{})
-	}
+	tracker := cbt.OpenIdle(from.File.Name(), stamp)
 	defer tracker.Close(stamp)
 	_ = tracker.Enable() // without it all data is read
 	_, baseline := s.baseline(number)
-	pass := tracker.NewPass(trackedDisk{from}, baseline == nil || tracker.CompareDue(time.Now()))
+	pass := tracker.NewPass(from.Tracked(), baseline == nil || tracker.CompareDue(time.Now()))
 	defer pass.Close()
-	pass.Repair = func(block int64, data []byte, _ cbt.Sum) bool {
-		tracker.AddDamage(cbt.Damage{Offset: block * cbt.BlockBytes, Bytes: int64(len(data)), Kind: cbt.Corrupt})
-		return false
-	}
+	pass.Repair = tracker.NoteCorrupt
 	if err = pass.Plan(ctx, baseline); err == nil {
 		err = pass.Copy(ctx, from, imageTarget{s, number, progress})
 	}
@@ -87,7 +81,9 @@ func (r Raw) stamp() cbt.Stamp {
 	return cbt.StampOf(r.Local(), writes)
 }
 
-// trackedDisk is a cbt.Disk.
+// Tracked returns the disk for a cbt.Pass.
+func (r Raw) Tracked() cbt.Disk { return trackedDisk{r} }
+
 type trackedDisk struct{ Raw }
 
 func (d trackedDisk) NextData(offset int64) int64 {

@@ -103,3 +103,23 @@ func TestOneBackupWithAllOfItsDisks(t *testing.T) {
 		t.Error("qemu-img reads another disk from an image with a description")
 	}
 }
+
+func TestBackupAfterAllDisksWereReplaced(t *testing.T) {
+	dir, data := t.TempDir(), []byte(strings.Repeat("d", 512))
+	take(t, dir, map[string][]byte{"disk0": data})
+	take(t, dir, map[string][]byte{"disk1": data})
+	root, err := fsproxy.OpenLocal(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	for i, name := range []string{"disk0", "disk1"} {
+		w, err := OpenWhole(root, "g", i+1, encryption.Keys{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if w.Close(); len(w.Disks) != 1 || w.Disks[name] == nil {
+			t.Errorf("backup %d has %v", i+1, w.Disks)
+		}
+	}
+}

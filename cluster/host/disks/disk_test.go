@@ -201,7 +201,7 @@ func TestDiskSizes(t *testing.T) {
 		t.Errorf("a used disk that was cut off: %v", err)
 	}
 
-	// The disk was made larger twice: a copy of either earlier size is whole, and grows.
+	// The disk was made larger twice: a copy of either earlier size is whole. The data plane extends it.
 	d := &a.Spec.Disks[0]
 	d.SizeBytes, d.Grown = 16384, []uint64{4096, 8192}
 	for _, size := range []int64{100, 4096, 6000, 8192} {
@@ -212,7 +212,7 @@ func TestDiskSizes(t *testing.T) {
 		if whole := size%4096 == 0; whole != (err == nil) {
 			t.Errorf("a used disk of %d bytes that was once 4096 and 8192: %v", size, err)
 		}
-		if info, err := os.Stat(disk); err != nil || info.Size() != size && info.Size() != 16384 {
+		if info, err := os.Stat(disk); err != nil || info.Size() != size {
 			t.Errorf("it has %d bytes now: %v", info.Size(), err)
 		}
 	}

@@ -53,10 +53,8 @@ func Images(cfg *config.Config, guest string, s pact.Spec) (list []string, err e
 // hasData says whether a file holds anything but holes. One that is not there does not.
 func hasData(path string) (bool, error) {
 	f, err := os.Open(path)
-	if v, owns := volume.Of(path); owns && errors.Is(err, fs.ErrNotExist) {
-		return false, v.CheckMounted()
-	} else if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, volume.Awaited(path)
 	}
 	if err != nil {
 		return false, err

@@ -14,13 +14,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/internal/base/undo"
 	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // A disk moves to another storage as a copy beside it, which one rename puts in its place. Content, modification time and mark
-// stay the same, so the host's copy is as current after a crash at any point as it was before.
+// stay the same, so the host's copy is as current after a crash at any point as it was before. The checksums and the record
+// of changes hold for both files.
 const (
 	copySuffix   = ".moving"
 	sourceSuffix = ".moved" // a second link to the old volume, until that is deleted
@@ -32,17 +35,20 @@ type Move struct {
 	Need space.Need
 	// Keeps is the target of an operator's link, which is not deleted.
 	Keeps string
+	// Mismatches counts the blocks that Copy has found damaged.
+	Mismatches int64
 
 	cfg         *config.Config
 	guest, path string
 	to          pact.DiskSpec
 	source      fs.FileInfo
+	stamp       cbt.Stamp // of the source
 }
 
 // NewMove changes nothing. It returns nil if the host has nothing to move.
 func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) (*Move, error) {
 	dir := cfg.GuestDir(a.Guest)
-	m := &Move{cfg: cfg, guest: a.Guest, path: ownPath(dir, number), to: a.Spec.Disks[number]}
+	m := &Move{cfg: cfg, guest: a.Guest, path: ownPath(dir, a.Spec.DiskID(number)), to: a.Spec.Disks[number]}
 	m.to.SetStorage(storage)
 	target, err := cfg.StorageDir(storage)
 	if err != nil {
@@ -63,6 +69,9 @@ func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) 
 	} else if device != nil {
 		return nil, fmt.Errorf("disk %d is on the block device %s: move that with the host's tools, such as pvmove", number, device.Node())
 	}
+	if err := volume.Verify(m.path); err != nil { // the new file would pass for the recorded copy
+		return nil, fmt.Errorf("%w; mount the right storage, or start the guest so that this copy is resynchronized", err)
+	}
 	if m.source, err = os.Stat(m.path); err != nil {
 		return nil, err
 	}
@@ -73,6 +82,9 @@ func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) 
 		target = dir // which may be a mount point
 	}
 	m.Need.Bytes = space.Allocated(m.source)
+	if part, err := os.Stat(undo.PartPath(m.path)); err == nil {
+		m.Need.Bytes += space.Allocated(part)
+	}
 	m.Need.Budget, err = space.Of(target)
 	return m, err
 }
@@ -80,7 +92,7 @@ func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) 
 // CopyPath is the file that Copy writes.
 func (m *Move) CopyPath() string { return m.path + copySuffix }
 
-// Copy writes the new file durably, and keeps it sparse.
+// Copy writes the new file durably, keeps it sparse, and verifies what it reads.
 func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
 	if err := m.Clean(); err != nil {
 		return err
@@ -98,9 +110,22 @@ func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
 		return err
 	}
 	defer to.Close()
+	m.stamp = cbt.StampOf(from, nil)
+	tracker := cbt.OpenIdle(m.path, m.stamp)
+	defer tracker.Close(m.stamp)
+	_ = tracker.Enable() // after a crash the guest's next process recovers the checksums, and verifies the copy
 	size := m.source.Size()
-	if err := fill(ctx, to, size, backups.Raw{File: from, Bytes: size}, func(at int64) { tell(at, size) }); err != nil {
+	if m.Mismatches, err = copyVerified(ctx, to, backups.Raw{File: from, Bytes: size}.Tracked(), tracker, func(at int64) { tell(at, size) }); err != nil {
 		return err
+	}
+	part := m.path + volume.PreviousSuffix
+	if m.to.OnNamedStorage() {
+		part = undo.PartPath(m.CopyPath())
+	}
+	if source := undo.PartPath(m.path); source != part { // they are the same for an operator's link
+		if err := copyPart(ctx, part, source); err != nil {
+			return fmt.Errorf("copy the disk's previous state: %w", err)
+		}
 	}
 	return cmp.Or(os.Chtimes(m.CopyPath(), time.Time{}, m.source.ModTime()), to.Sync())
 }
@@ -113,16 +138,33 @@ func (m *Move) Switch() error {
 	if now, err := os.Stat(m.path); err != nil || !os.SameFile(now, m.source) || !now.ModTime().Equal(m.source.ModTime()) {
 		return cmp.Or(err, fmt.Errorf("%s was modified during the move: run the command again", m.path))
 	}
+	if err := cbt.NoteMove(Changes(filepath.Dir(m.path)), m.path, m.CopyPath()); err != nil {
+		return fmt.Errorf("note the move in the record of written disk regions: %w", err)
+	}
 	if old, owns := volume.Of(m.path); owns {
 		if err := cmp.Or(os.Symlink(old.Path(), m.path+sourceSuffix), durable.SyncDir(filepath.Dir(m.path))); err != nil {
 			return err
 		}
 	}
-	return durable.Rename(m.CopyPath(), m.path)
+	copied, err := os.Open(m.CopyPath())
+	if err != nil {
+		return err
+	}
+	defer copied.Close()
+	if err := durable.Rename(m.CopyPath(), m.path); err != nil {
+		return err
+	}
+	cbt.Restamp(m.path, m.stamp, cbt.StampOf(copied, nil))
+	return volume.Restamp(m.path)
 }
 
 // Clean deletes the file that is not the disk: the copy before Switch, and the old volume after it.
-func (m *Move) Clean() error { return CleanMoves(filepath.Dir(m.path)) }
+func (m *Move) Clean() error {
+	if part := m.path + volume.PreviousSuffix; part != undo.PartPath(m.path) {
+		_ = os.Remove(part) // most disks have none
+	}
+	return CleanMoves(filepath.Dir(m.path))
+}
 
 // CleanMoves is Clean for whatever moves have left in a guest's directory.
 func CleanMoves(dir string) (err error) {

@@ -64,7 +64,7 @@ func (r storageRig) wantOn(storage string) {
 		r.Errorf("on %q instead of %q, %+v, beside %v", got, storage, d, left)
 	}
 	for name, dir := range r.cfg.Storage {
-		if files, _ := filepath.Glob(dir + "/*/*/*"); len(files) > 1 || (len(files) == 1) != (name == storage) {
+		if files, _ := filepath.Glob(dir + "/*/*/*.raw"); len(files) > 1 || (len(files) == 1) != (name == storage) {
 			r.Errorf("%s has %v", name, files)
 		}
 	}
@@ -125,7 +125,7 @@ func TestUnmountedStorageIsNotALostDisk(t *testing.T) {
 	r.must(os.Remove(dir)) // so it is still empty
 
 	r.cfg.Storage["bulk"] = dir + ".away"
-	r.must(volume.Relocate(filepath.Dir(r.path), []string{dir + ".away"}))
+	r.must(volume.Relocate(filepath.Dir(r.path), []string{dir + ".away"}, false))
 	r.wantOn("bulk")
 
 	// After a drive was replaced, the new file must not pass for the current disk.

@@ -16,9 +16,9 @@ import (
 )
 
 // OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
-// number has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
+// ID has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
 func OpenNew(cfg *config.Config, dir string, number int, d pact.DiskSpec) (*os.File, error) {
-	path := ownPath(dir, number)
+	path := ownPath(dir, d.IDAt(number))
 	if err := clearForNew(path, d); err != nil {
 		return nil, err
 	}

@@ -109,7 +109,13 @@ func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.
 	if err := NewVolume(s.cfg, path, spec.AllDisks()[i], guestVolume(s.Command.Guest, path)); err != nil {
 		return err
 	}
-	return Create(ctx, path, spec, i, from, tell)
+	if err := Create(ctx, path, spec, i, from, tell); err != nil {
+		return err
+	}
+	if raw, _ := from.(backups.Raw); raw.Local() != nil {
+		cbt.Clone(raw.Local(), path)
+	}
+	return nil
 }
 
 // Create writes disk i of spec.AllDisks to a new file, durably, as a reflink if possible.
@@ -221,6 +227,10 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), tell); err != nil {
 			return fmt.Errorf("move the restored %s into place: %w", name, err)
 		}
+		_ = os.Rename(filepath.Join(s.dir, name+cbt.Suffix), filepath.Join(dir, name+cbt.Suffix)) // only a clone has checksums
+		if err := volume.Restamp(filepath.Join(dir, name)); err != nil {
+			return err
+		}
 	}
 	if err := s.installMemory(ctx, dir, tell); err != nil {
 		return fmt.Errorf("move the snapshot's memory into place: %w", err)
@@ -247,7 +257,7 @@ func (s *Staged) there() error {
 func (s *Staged) mark(dir, state string) error {
 	for _, name := range s.Files {
 		path := filepath.Join(dir, name)
-		m := written{Format: 1, Guest: s.Command.Guest, State: state, Term: s.Term}
+		m := written{Guest: s.Command.Guest, State: state, Term: s.Term}
 		if state != "current" {
 			m.Term, m.Since = 0, s.Term
 		}
@@ -258,12 +268,8 @@ func (s *Staged) mark(dir, state string) error {
 		if device != nil {
 			m.Device = device.ID
 		}
-		b, err := json.Marshal(m)
-		if err == nil {
-			err = durable.Rewrite(path+markSuffix, append(b, '\n'), 0o600)
-		}
-		if err != nil {
-			return fmt.Errorf("write the state file of %s: %w", path, err)
+		if err := writeMark(path, m); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ func guestVolume(guest, path string) volume.Volume {
 // Allocate creates the volumes of disks that have no file yet, after Prepare. The data plane takes an empty file for a new disk.
 func Allocate(cfg *config.Config, a pact.Assignment) error {
 	for number, d := range a.Spec.Disks {
-		if err := allocate(cfg, a.Guest, ownPath(cfg.GuestDir(a.Guest), number), d); err != nil {
+		if err := allocate(cfg, a.Guest, ownPath(cfg.GuestDir(a.Guest), a.Spec.DiskID(number)), d); err != nil {
 			return fmt.Errorf("disk %d: %w", number, err)
 		}
 	}
@@ -56,22 +56,24 @@ func Adopt(link, root, guest, file string) error {
 	return volume.Adopt(link, v, file)
 }
 
-// findDevice is blockdev.Find. For a volume it fails only if the storage is not mounted: otherwise a missing file is a lost disk.
+// findDevice is blockdev.Find. For a volume it fails only while the storage is awaited: otherwise a missing file is a lost disk.
 func findDevice(path string) (*blockdev.Device, error) {
-	if v, owns := volume.Of(path); owns {
-		return nil, v.CheckMounted()
+	if _, owns := volume.Of(path); owns {
+		return nil, volume.Awaited(path)
 	}
 	return blockdev.Find(path)
 }
 
-// vacant reports a link whose volume is missing or was never sized. It counts as no file.
+// vacant reports a link whose volume is missing, was never sized, or is on storage that is gone. It counts as no file.
 func vacant(path string) bool {
-	v, owns := volume.Of(path)
-	if !owns {
+	if _, owns := volume.Of(path); !owns {
 		return false
 	}
-	info, err := os.Stat(path)
-	return (errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0) && volume.CheckMounted(v.Root) == nil
+	info, missing := os.Stat(path)
+	if err := volume.Available(path); err != nil {
+		return errors.Is(err, volume.ErrGone)
+	}
+	return errors.Is(missing, fs.ErrNotExist) || missing == nil && info.Size() == 0
 }
 
 // replaceVolume is replace where the staged disk is a volume.

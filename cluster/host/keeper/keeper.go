@@ -46,6 +46,7 @@ type Keeper struct {
 	log   *zap.Logger
 
 	inconsistent atomic.Pointer[health.Inconsistent]
+	missing      atomic.Value // a string
 
 	events chan any
 	done   chan struct{}

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/volume"
 )
 
 // supplyEvery is the pause before a process gets a device again that it still wants.
@@ -82,18 +84,34 @@ func (h *Host) send(p *process.Process, a pact.Assignment, d pact.Device) {
 	if d.Card != nil {
 		o.Path = taps.Name(a.Guest, d.Number)
 		files, err = taps.Open(h.Config, a, d.Number, *d.Card)
-	} else if f, failed := disks.OpenNew(h.Config, h.Config.GuestDir(a.Guest), d.Number, *d.Disk); failed == nil {
-		o.Path, files = f.Name(), []*os.File{f}
-		if p.Follows(link.BackupTracking) {
-			if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk
-				files = append(files, cache)
-			}
-		}
 	} else {
-		err = failed
+		files, err = h.openDisk(p, a, d, &o)
 	}
 	if err != nil {
 		o.Lacks = err.Error()
 	}
 	p.GiveFiles(o, files)
+}
+
+// openDisk returns the files of a new disk as link.OrderPlug lists them, and completes the order.
+func (h *Host) openDisk(p *process.Process, a pact.Assignment, d pact.Device, o *link.Order) ([]*os.File, error) {
+	f, err := disks.OpenNew(h.Config, h.Config.GuestDir(a.Guest), d.Number, *d.Disk)
+	if err != nil {
+		return nil, err
+	}
+	var generation []*os.File
+	if err = volume.Stamp(f.Name(), disks.Owner(h.Config, h.cluster, a)); err == nil && p.Follows(link.AdvancesGenerations) {
+		generation, err = volume.OpenGeneration(f.Name())
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	o.Path, o.Generation = f.Name(), generation != nil
+	files := append([]*os.File{f}, generation...)
+	if p.Follows(link.BackupTracking) {
+		if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk
+			files = append(files, cache)
+		}
+	}
+	return files, nil
 }

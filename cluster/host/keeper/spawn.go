@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"net"
 
+	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
 	"github.com/pollux-ha/pollux/cluster/host/taps"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -26,12 +28,24 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 	if err := disks.Prepare(h.Config, a); err != nil {
 		return nil, err
 	}
+	if plan.Superseded(a, h.Config.Name) {
+		reused, err := disks.Reuse(h.Config, h.cluster, a)
+		for _, path := range reused {
+			h.Records.Note(audit.DiskMark, a.Guest, a.Term, map[string]any{"what": "an unowned volume is reused for the resync", "file": path})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	if ahead {
 		if err := disks.NoteAhead(h.Config.GuestDir(a.Guest), a.Spec); err != nil {
 			return nil, err
 		}
 	}
 	if err := disks.Allocate(h.Config, a); err != nil {
+		return nil, err
+	}
+	if err := disks.Stamp(h.Config, h.cluster, a); err != nil {
 		return nil, err
 	}
 	taps, err := taps.Prepare(h.Config, a)

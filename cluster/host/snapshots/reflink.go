@@ -185,6 +185,9 @@ func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 		Hardware: restorepoint.Hardware{MemoryBytes: d.Spec.MemoryBytes, CPUs: d.Spec.CPUs, DiskBytes: r.sizes()},
 		Verified: r.last.Time, Damage: r.last.Damage,
 	}
+	if d.Suspect != "" && p.Damage == "" {
+		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
+	}
 	for _, text := range []*string{&p.UUID, &p.Cluster, &p.GuestState, &p.Damage} {
 		*text = plain.Short(*text, damageMax)
 	}

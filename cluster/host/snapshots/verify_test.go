@@ -160,3 +160,14 @@ func TestReportOmitsOlderSnapshots(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestSnapshotOfADamagedDiskIsSuspect(t *testing.T) {
+	path, spec := t.TempDir(), pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: blockBytes}}}
+	check(disks.Create(t.Context(), path+"/g-disk0.raw", spec, 0, backups.Raw{}, func(int64) {}))
+	check(WriteManifest(path, "g", backups.Description{Spec: spec, Suspect: "disk0.raw"}))
+	dir := value(fsproxy.OpenLocal(path))
+	defer dir.Close()
+	if p := ScanReflink(dir, path, "g")[0]; !p.Suspect() {
+		t.Errorf("%+v", p)
+	}
+}

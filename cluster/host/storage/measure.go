@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -35,7 +36,10 @@ func (w *Watch) blank(name string) measurement {
 func (w *Watch) measure(name string) measurement {
 	cfg, m := w.p.Config, w.blank(name)
 	var b space.Budget
-	dir, err := cfg.StorageDir(name)
+	dir, err := cfg.GuestsDir(), error(nil)
+	if name != pact.DefaultStorage {
+		dir, err = m.Path, w.register(&m)
+	}
 	if err == nil {
 		b, err = space.Of(dir)
 	}
@@ -69,6 +73,15 @@ func (w *Watch) measure(name string) measurement {
 	return m
 }
 
+// register checks the identity of a named storage, and gives a new one its ID.
+func (w *Watch) register(m *measurement) error {
+	id, err := w.p.Config.StorageRegistry().Register(m.Name, w.p.Changed)
+	if m.ID, m.Forgotten = id.ID, errors.Is(err, volume.ErrForgotten); err != nil {
+		return fmt.Errorf("storage %s: %w", m.Name, err)
+	}
+	return nil
+}
+
 // disksOn counts this host's guests, and the copies of those that have left it.
 func (w *Watch) disksOn(m *measurement) map[string]hostinfo.StorageUse {
 	cfg, byGuest := w.p.Config, map[string]hostinfo.StorageUse{}
@@ -89,6 +102,9 @@ func (w *Watch) disksOn(m *measurement) map[string]hostinfo.StorageUse {
 
 func (m *measurement) disksOf(cfg *config.Config, a *pact.Assignment) (use hostinfo.StorageUse) {
 	hosted := slices.Contains(a.Spec.Hosts, cfg.Name)
+	if m.Name == pact.DefaultStorage {
+		_ = disks.ReleaseRemoved(cfg, a) // the next measurement tries again
+	}
 	for i, d := range a.Spec.AllDisks() {
 		path := disks.Path(cfg.GuestDir(a.Guest), a.Spec, i)
 		if _, err := os.Lstat(path); err != nil {
@@ -97,8 +113,17 @@ func (m *measurement) disksOf(cfg *config.Config, a *pact.Assignment) (use hosti
 			}
 			continue
 		}
-		if cfg.StorageOf(path) != m.Name {
+		number, _ := a.Spec.DiskNumber(i)
+		v, owns := volume.Of(path)
+		on := cfg.StorageOf(path)
+		if on == "" && owns && hosted && m.Name == pact.DefaultStorage {
+			m.misplace(a.Guest, number, d, "in "+plain.Text(v.Root)+", outside all configured storage,")
+		}
+		if on != m.Name {
 			continue
+		}
+		if owns && !d.ReadOnly {
+			_ = disks.StampExisting(path) // it is tried again, at the latest by the guest's next process
 		}
 		info, err := os.Stat(path)
 		if err != nil {
@@ -110,15 +135,18 @@ func (m *measurement) disksOf(cfg *config.Config, a *pact.Assignment) (use hosti
 			continue
 		}
 		use.ProvisionedBytes += d.SizeBytes
-		if _, owns := volume.Of(path); d.StorageName() != m.Name && (owns || m.Name == pact.DefaultStorage) && disks.LeftByMoves(filepath.Dir(path)) == nil {
-			number, _ := a.Spec.DiskNumber(i)
-			subject := fmt.Sprintf("disk %d of guest %s", number, a.Guest)
-			m.misplaced = append(m.misplaced, alarms.Trouble{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
-				"%s is on storage %s instead of %s: when the guest is stopped, run `pollux guest move-disk %s %d %s`",
-				subject, m.Name, d.StorageName(), plain.Shell(a.Guest), number, plain.Shell(d.StorageName()))})
+		if d.StorageName() != m.Name && (owns || m.Name == pact.DefaultStorage) && disks.LeftByMoves(filepath.Dir(path)) == nil {
+			m.misplace(a.Guest, number, d, "on storage "+m.Name)
 		}
 	}
 	return use
+}
+
+func (m *measurement) misplace(guest string, number int, d pact.DiskSpec, where string) {
+	subject := fmt.Sprintf("disk %d of guest %s", number, guest)
+	m.misplaced = append(m.misplaced, alarms.Trouble{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
+		"%s is %s instead of %s: when the guest is stopped, run `pollux guest move-disk %s %d %s`",
+		subject, where, d.StorageName(), plain.Shell(guest), number, plain.Shell(d.StorageName()))})
 }
 
 // partOf returns how much of a snapshot is on the storage.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,8 +37,8 @@ type Parts struct {
 	Guest     func(name string) (pact.Assignment, bool)
 	GuestsOf  func(host string) iter.Seq[*pact.Assignment]
 	Snapshots func() []*snapshots.Entry
-	// Returned is called when a storage is usable again.
-	Returned func()
+	// Changed is called when a storage has become usable or unusable, or has got another path.
+	Changed func()
 }
 
 // Watch has the last measurements.
@@ -51,6 +52,7 @@ type probe struct {
 	last       measurement
 	began, due time.Time
 	running    chan struct{} // closed at the end of the measurement; nil: none is running
+	search     search
 }
 
 // New returns a Watch that has not measured yet.
@@ -105,13 +107,35 @@ func (w *Watch) begin() (running []chan struct{}) {
 
 func (w *Watch) update(p *probe, before measurement) {
 	m := w.measure(before.Name)
-	if before.Problem != "" && m.Problem == "" {
-		defer w.p.Returned()
+	// A first measurement counts too: until then, a new drive's volumes were unavailable.
+	if m.Name != pact.DefaultStorage && (before.Problem != m.Problem || before.ID != m.ID) {
+		defer w.p.Changed()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	close(p.running)
 	p.last, p.running, p.due = m, nil, time.Now().Add(min(max(maxAge, 20*time.Since(p.began)), measureEvery))
+	if m.Name != pact.DefaultStorage && m.Problem == "" {
+		w.searchIfDue(p)
+	}
+}
+
+// probe returns that of a configured storage; w.mu is held.
+func (w *Watch) probe(name string) *probe {
+	return w.probes[slices.IndexFunc(w.probes, func(p *probe) bool { return p.last.Name == name })]
+}
+
+// Forget gives up a configured storage: nothing waits for its volumes any more.
+func (w *Watch) Forget(name string) error {
+	if err := w.p.Config.StorageRegistry().Forget(name); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	p := w.probe(name)
+	p.last.Forgotten, p.due = true, time.Time{}
+	w.mu.Unlock()
+	go w.p.Changed() // it may access a storage that hangs
+	return nil
 }
 
 func (w *Watch) last() (all []measurement) {
@@ -119,19 +143,22 @@ func (w *Watch) last() (all []measurement) {
 	defer w.mu.Unlock()
 	for _, p := range w.probes {
 		m := p.last
+		if m.Problem == "" {
+			m.Unowned = p.search.found
+		}
 		if p.running != nil && time.Since(p.began) > hungAfter {
 			m = w.blank(m.Name)
-			m.hung, m.Problem = true, fmt.Sprintf("storage %s: %s does not respond: check its drives or its file server", m.Name, m.Path)
+			m.hung, m.Forgotten, m.Problem = true, p.last.Forgotten, fmt.Sprintf("storage %s: %s does not respond: check its drives or its file server", m.Name, m.Path)
 		}
 		all = append(all, m)
 	}
 	return all
 }
 
-// Summary is the last result of Measure without the guests. It does not block.
+// Summary is the last result of Measure without the guests and volumes. It does not block.
 func (w *Watch) Summary() (all []hostinfo.Storage) {
 	for _, m := range w.last() {
-		m.Guests = nil
+		m.Guests, m.Unowned.Volumes = nil, nil
 		all = append(all, m.Storage)
 	}
 	return all
@@ -157,11 +184,14 @@ func (w *Watch) DirOn(device uint64) string {
 	return ""
 }
 
-// Troubles are named storage that can't be used, and disks that are not where their guests' configuration says.
+// Troubles are named storage that can't be used or has unowned volumes, and disks that are not where their guests' configuration says.
 func (w *Watch) Troubles() (all []alarms.Trouble) {
 	for _, m := range w.last() {
-		if m.Problem != "" && m.Name != pact.DefaultStorage {
+		if m.Problem != "" && !m.Forgotten && m.Name != pact.DefaultStorage {
 			all = append(all, alarms.Trouble{Code: alarms.StorageUnavailable, Subject: "storage " + m.Name, Text: m.Problem})
+		}
+		if m.Unowned.Count > 0 {
+			all = append(all, unownedTrouble(m.Storage))
 		}
 		all = append(all, m.misplaced...)
 	}

@@ -78,7 +78,7 @@ const (
 	NetworkLost  = "network-lost"   // the replica's host has lost a network of the guest
 	VLANMissing  = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
 	CardSilent   = "card-silent"    // on the replica's host a network card of the guest reaches nobody
-	NoRoom       = "no-room"        // the replica's disks have no room for what the guest has written
+	NoRoom       = "no-room"        // the replica's disks, or a Raft log that a failover needs, are out of space
 	ReplicaLag   = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged
 	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest does not live, or can't be asked
 	NoCopy       = "no-copy"        // a host answers, and says what keeps it from holding the guest's replica
@@ -122,8 +122,12 @@ type Host struct {
 	Forced string
 	// Ends says that the machine shuts down, and sees to its guests.
 	Ends bool
+	// LogFull says that its Raft log can't be written for lack of disk space.
+	LogFull bool
 	// Hindrances are reasons for which the guest could not go on there if it were taken over now.
 	Hindrances []Reason
+	// Missing says why a disk file there is not the copy that the host has recorded.
+	Missing string
 	// Inconsistent is set while its copy of the disks is.
 	Inconsistent *Inconsistent
 }
@@ -288,6 +292,9 @@ func (f *Facts) starts() string {
 	if !f.majority("") {
 		return Unknown
 	}
+	if f.missingHost() != "" {
+		return Lost
+	}
 	if _, answers := f.Hosts[a.Booter(f.answers)]; answers {
 		return Starting
 	}
@@ -345,7 +352,27 @@ func (f *Facts) spoils() []Reason {
 		// It would take an answer of that daemon for the guest to go on without its replica.
 		all = append(all, f.hostSilent(a.Primary.Host, "on which the guest runs"))
 	}
-	return append(all, f.Hosts[a.Replica.Host].Hindrances...)
+	return slices.Concat(all, f.fullLogs(), f.Hosts[a.Replica.Host].Hindrances)
+}
+
+// fullLogs names the members whose Raft log a failover would wait for: the replica's host, and voters that the quorum needs.
+func (f *Facts) fullLogs() (all []Reason) {
+	a := f.Guest
+	var full []string
+	for name, h := range f.Hosts {
+		if h.LogFull && name != a.Primary.Host {
+			full = append(full, name)
+		}
+	}
+	slices.Sort(full)
+	for _, name := range full {
+		if name == a.Replica.Host || slices.Contains(f.Voters, name) && !f.votes(a.Primary.Host).Without(full...).Decide() {
+			all = append(all, Reason{
+				Code: NoRoom, Host: name, Text: fmt.Sprintf("a failover would wait for disk space for the Raft log on %s", name), Remedy: "free up space in its state_dir",
+			})
+		}
+	}
+	return all
 }
 
 // against are the reasons of a guest that has a replica, else these and what would spoil a takeover once it has one.
@@ -442,6 +469,9 @@ func (f *Facts) down(state string) []Reason {
 		}
 		return all
 	}
+	if host := f.missingHost(); host != "" && state == Lost {
+		return append(all, f.missingCopy(host))
+	}
 	if a.Runs() {
 		for _, p := range []pact.Party{a.Primary, a.Replica} {
 			did := map[bool]string{true: "ran it last", false: "held its replica"}[p == a.Primary]
@@ -512,6 +542,8 @@ func (f *Facts) loss(host string) string {
 		return "the guest keeps nothing on its disks"
 	case f.Hosts[host].Inconsistent != nil:
 		return f.Hosts[host].Inconsistent.Loss(host)
+	case f.Hosts[host].Missing != "":
+		return fmt.Sprintf("everything that the guest wrote after the date of the file on %s is lost", host)
 	case host == a.CurrentDisk.Host && len(a.Unproven) == 0:
 		return "no flushed write is lost"
 	case a.Mode == pact.Protected:

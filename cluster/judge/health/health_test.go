@@ -56,6 +56,14 @@ func ends(name string) func(*Facts) {
 	}
 }
 
+func logFull(name string) func(*Facts) {
+	return func(f *Facts) {
+		h := f.Hosts[name]
+		h.LogFull = true
+		f.Hosts[name] = h
+	}
+}
+
 func notes(name, note string) func(*Facts) {
 	return func(f *Facts) { f.Hosts[name] = Host{Note: note} }
 }
@@ -111,6 +119,10 @@ func TestJudge(t *testing.T) {
 			h.Hindrances = []Reason{{Code: "x", Host: "a"}}
 			f.Hosts["a"] = h
 		}), Protected, "", ""},
+
+		{"the replica's host can't write its Raft log", facts(logFull("b")), Unprotected, "no-room b", "Raft log on b"},
+		{"the witness can't", facts(logFull("w")), Unprotected, "no-room w", "Raft log on w"},
+		{"the primary's host can't", facts(logFull("a")), Protected, "", ""},
 
 		{"its host shuts down", facts(ends("a")), Protected, "host-ends a", ""},
 		{"its host shuts down, and it is alone", facts(assigned(solo), ends("a")), Solo, "host-ends a", "a is shutting down: the guest"},

@@ -75,7 +75,7 @@ func ForHardware(a pact.Assignment, h pact.Hardware) (Request, bool) {
 	if !a.Runs() { // a deferred change would take effect with a restore
 		after = with.Next()
 	}
-	if !slices.Equal(a.Spec.DiskBytes(), after.DiskBytes()) {
+	if !slices.Equal(a.Spec.DiskBytes(), after.DiskBytes()) || !slices.Equal(a.Spec.DiskIDs(), after.DiskIDs()) {
 		return Request{Operation: DiskChange}, true
 	}
 	return Request{Operation: HardwareChange}, len(a.Spec.Unlike(after)) > 0

@@ -27,7 +27,7 @@ type Status string
 const (
 	Good        Status = "good"
 	Damaged     Status = "damaged"     // verification failed, for the point or for one that it depends on
-	Unavailable Status = "unavailable" // no host that stores it is reachable
+	Unavailable Status = "unavailable" // no host that stores it is reachable, or its storage is not mounted
 	Missing     Status = "missing"     // its files have disappeared, or its host has left the cluster
 	Locked      Status = "locked"      // its host lacks the encryption key
 	Remote      Status = "remote"      // it is stored at another site, and can be restored there
@@ -85,6 +85,8 @@ type Point struct {
 	Verified     time.Time `json:"verified,omitzero"`
 	Damage       string    `json:"damage,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`
+	// Unmounted says that the named storage with a snapshot's files is not mounted.
+	Unmounted bool `json:"unmounted,omitempty"`
 	// Recorded is Verified according to the files at the last scan. It lags behind on storage that takes no new results.
 	Recorded time.Time `json:"recorded,omitzero"`
 	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
@@ -127,7 +129,7 @@ func (p Point) WithStatus(reachable func(host string) bool) Point {
 		p.Status = Locked
 	case p.Offsite:
 		p.Status = Remote
-	case !slices.ContainsFunc(p.Hosts, reachable):
+	case p.Unmounted || !slices.ContainsFunc(p.Hosts, reachable):
 		p.Status = Unavailable
 	default:
 		p.Status = Good

@@ -19,7 +19,7 @@ const (
 
 // NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
 func (p Point) NeedsVerification(now time.Time) bool {
-	return p.MissingSince.IsZero() && !p.Offsite && p.MissingKey == "" && now.Sub(p.Verified).Abs() > VerifyInterval
+	return p.MissingSince.IsZero() && !p.Unmounted && !p.Offsite && p.MissingKey == "" && now.Sub(p.Verified).Abs() > VerifyInterval
 }
 
 // In reports whether the point is in a directory, or in one of its series folders.
@@ -31,6 +31,8 @@ func (p Point) In(dir string) bool {
 type Scan struct {
 	Host, Directory string
 	Found           []Point
+	// Unmounted says that nothing could be found, because the storage of a snapshot is not mounted.
+	Unmounted bool
 	// Adopt says whether to list a point that is not listed yet.
 	Adopt func(Point) bool
 }
@@ -52,6 +54,8 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		}
 		at, here := slot{p.Directory, p.Number}, slices.Contains(p.Hosts, s.Host)
 		switch f, exists := found[at]; {
+		case s.Unmounted:
+			listed[i].Unmounted = p.Unmounted || here
 		case f.MissingKey != "" && (here || f.ID == p.ID): // without the key, its ID may be unknown
 			delete(found, at)
 			if here && len(p.Hosts) > 1 {
@@ -118,7 +122,7 @@ func (p Point) without(host string, now time.Time) Point {
 	if len(p.Hosts) > 1 && !p.Deleting() {
 		p.Hosts = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return h == host })
 	} else if p.MissingSince.IsZero() {
-		p.MissingSince = now
+		p.MissingSince, p.Unmounted = now, false
 	}
 	return p
 }

@@ -84,6 +84,9 @@ func (p Point) Problem() string {
 	case Damaged:
 		return p.Label() + " is damaged: " + p.Damage
 	case Unavailable:
+		if p.Unmounted {
+			return p.Label() + " is on storage that is not mounted"
+		}
 		return p.Label() + " is on a host that is unreachable"
 	case Missing:
 		return p.Label() + " has been missing since " + FormatTime(p.MissingSince)

@@ -37,7 +37,7 @@ type permissions struct {
 func (c *Check) lookAtPermissions() permissions {
 	found := permissions{open: strangersIn(c.p.Config), barred: map[string]string{}}
 	for _, p := range c.p.Keepers.Processes() {
-		if a, exists := c.p.Node.Guest(p.Guest); exists {
+		if a, exists := c.p.Node.CurrentGuest(p.Guest); exists {
 			if err := keeper.Forbidden(c.p.Config, a.Guest, a.Spec); err != nil {
 				found.barred[a.Guest] = err.Error()
 			}

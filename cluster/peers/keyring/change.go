@@ -2,7 +2,6 @@ package keyring
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/pki"
@@ -21,22 +20,18 @@ const (
 	Rotate                // as the next one
 )
 
-func refuse(format string, a ...any) error {
-	return fmt.Errorf("%w: %w", refusal.ErrRefused, fmt.Errorf(format, a...))
-}
-
 // with returns the document after a change.
 func (d document) with(purpose Purpose, keys []encryption.PublicKey, now time.Time) (document, error) {
 	switch {
 	case purpose == Add:
 	case len(keys) != 1:
-		return d, refuse("the file has %d keys: give only the one for new backups, and the others to `pollux encryption add-key`", len(keys))
+		return d, refusal.Errorf("the file has %d keys: give only the one for new backups, and the others to `pollux encryption add-key`", len(keys))
 	case purpose == Enable && d.Current != "" && d.Current != keys[0]:
-		return d, refuse("encryption is already enabled, with key %s: `pollux encryption rotate` changes the key", d.Current.ID())
+		return d, refusal.Errorf("encryption is already enabled, with key %s: `pollux encryption rotate` changes the key", d.Current.ID())
 	case purpose == Rotate && d.Current == "":
-		return d, refuse("encryption is not enabled: run `pollux encryption enable`")
+		return d, refusal.Errorf("encryption is not enabled: run `pollux encryption enable`")
 	case purpose == Rotate && d.has(keys[0]):
-		return d, refuse("the cluster already has key %s: create another with `pollux encryption new-key`", keys[0].ID())
+		return d, refusal.Errorf("the cluster already has key %s: create another with `pollux encryption new-key`", keys[0].ID())
 	default:
 		d.Current = keys[0]
 	}
@@ -46,7 +41,7 @@ func (d document) with(purpose Purpose, keys []encryption.PublicKey, now time.Ti
 		}
 	}
 	if len(d.Keys) > encryption.MaxKeys {
-		return d, refuse("a cluster may have at most %d keys", encryption.MaxKeys)
+		return d, refusal.Errorf("a cluster may have at most %d keys", encryption.MaxKeys)
 	}
 	return d, nil
 }
@@ -54,7 +49,7 @@ func (d document) with(purpose Purpose, keys []encryption.PublicKey, now time.Ti
 // Prepare checks a change, and returns the function that makes it.
 func (k *Keyring) Prepare(ctx context.Context, purpose Purpose, keys encryption.Keys) (func(operator string) error, error) {
 	if k.p.Role != pki.RoleHost {
-		return nil, refuse("a witness holds no encryption keys: run this command on a host")
+		return nil, refusal.Errorf("a witness holds no encryption keys: run this command on a host")
 	}
 	before, posted := k.document()
 	after, err := before.with(purpose, keys.Public(), time.Now())
@@ -73,10 +68,10 @@ func (k *Keyring) Prepare(ctx context.Context, purpose Purpose, keys encryption.
 func (k *Keyring) checkHosts(ctx context.Context) error {
 	for _, h := range k.askHosts(ctx) {
 		if h.err != nil {
-			return refuse("%s is unreachable, and could keep writing unencrypted files: start it, or remove it from the cluster", h.host)
+			return refusal.Errorf("%s is unreachable, and could keep writing unencrypted files: start it, or remove it from the cluster", h.host)
 		}
 		if len(h.Outdated) > 0 {
-			return refuse("a guest's process on %s runs an earlier version without encryption: upgrade it with `pollux guest renew %s`", h.host, plain.Shell(h.Outdated[0]))
+			return refusal.Errorf("a guest's process on %s runs an earlier version without encryption: upgrade it with `pollux guest renew %s`", h.host, plain.Shell(h.Outdated[0]))
 		}
 	}
 	return nil

@@ -31,6 +31,9 @@ type Damage struct {
 	Own, Other uint64
 }
 
+// valid is false for the unused entries of a stored list.
+func (d Damage) valid() bool { return d.Bytes > 0 && d.Bytes <= BlockBytes }
+
 // Overlaps reports whether d touches a range.
 func (d Damage) Overlaps(offset, n int64) bool {
 	return d.Offset < offset+n && offset < d.Offset+d.Bytes

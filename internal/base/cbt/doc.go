@@ -7,13 +7,14 @@
 //
 // Writes invalidate in memory and never wait for the file. Open trusts the file in two cases:
 //
-//   - It was closed, and the disk still has the Stamp of that time.
+//   - It was closed, and the disk still has the Stamp of that time, or is a copy with the same size and modification time.
 //   - It was not closed, but names the base of the record of changes (replica/changes). Save made it durable before the
 //     record took that base, so the record names every region in which it may be out of date.
 //
 // The file is sparse, with little-endian integers:
 //
 //	0      header, and its CRC32
+//	128    the whole Stamp of a closed file, and its CRC32; optional
 //	512    the scrub's position and the list of Damage, and their CRC32; optional
 //	4096   16 bytes for each block: its Sum; all zero if unknown; all ones for a block of zeros
 //

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 )
 
@@ -20,6 +19,7 @@ const Suffix = ".cbt"
 
 const (
 	magic        = 0x31425850 // "PXB1"
+	stampAt      = 128
 	scrubStateAt = 512
 	entriesAt    = 4096
 	// pageBlocks is how many entries share a page of the file.
@@ -29,21 +29,8 @@ const (
 type header struct {
 	Magic    uint32
 	Compared int64       // Unix time of the last full comparison
-	Closed   Stamp       // zero while the file is in use
+	Closed   Sum         // Stamp.Exact; zero while the file is in use
 	Bases    [2][16]byte // the last two given to Save: the record has one of them
-}
-
-// Stamp changes whenever anybody writes to a disk or replaces it. It is zero if that can't be determined.
-type Stamp Sum
-
-// StampOf returns the Stamp of an open disk. writes is the counter of a block device, and nil for a file.
-func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
-	var st unix.Stat_t
-	text := writes.Text()
-	if unix.Fstat(int(disk.Fd()), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
-		text = fmt.Sprint(st.Ino, st.Size, st.Ctim.Nano())
-	}
-	return Stamp(SumOf([]byte(text)))
 }
 
 // cacheFile is an open and locked cache.
@@ -104,6 +91,14 @@ func (f *cacheFile) writeRecord(record any, offset int64) error {
 func (f *cacheFile) readHeader() (h header, valid bool) {
 	valid = f.readRecord(&h, 0)
 	return h, valid && h.Magic == magic
+}
+
+// closedWith returns the stamp of a closed file. Version 0.5.0 stores only the part in the header.
+func (f *cacheFile) closedWith(h header) (s Stamp) {
+	if !f.readRecord(&s, stampAt) || s.Exact != h.Closed {
+		return Stamp{Exact: h.Closed}
+	}
+	return s
 }
 
 // commit makes the entries durable, and then a header that vouches for them.

@@ -19,6 +19,7 @@ const CompareInterval = 30 * 24 * time.Hour
 // unknown then. Its methods are safe for concurrent use. The zero value never becomes active.
 type Tracker struct {
 	active atomic.Bool
+	idle   bool // from OpenIdle
 
 	io     sync.Mutex // guards the next two; writes to the disk never take it
 	file   *cacheFile
@@ -67,10 +68,14 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 	switch t.cached, err = f.segments(); {
 	case !valid || err != nil:
 		return false
-	case h.Closed != Stamp{}:
-		unchanged := h.Closed == stamp
-		if h.Closed, h.Bases = (Stamp{}), [2][16]byte{r.Base}; !unchanged || f.commit(h) != nil {
+	case h.Closed != Sum{}:
+		if !f.closedWith(h).matches(stamp) {
 			return false
+		}
+		if !t.idle {
+			if h.Closed, h.Bases = (Sum{}), [2][16]byte{r.Base}; f.commit(h) != nil {
+				return false
+			}
 		}
 	case r.Base == [16]byte{} || !slices.Contains(h.Bases[:], r.Base):
 		return false
@@ -80,7 +85,7 @@ func (t *Tracker) load(f *cacheFile, stamp Stamp, r Recovery) bool {
 		}
 	}
 	t.header = h
-	t.damage = slices.DeleteFunc(scrub.Damage[:], func(d Damage) bool { return d.Bytes <= 0 || d.Bytes > BlockBytes })
+	t.damage = slices.DeleteFunc(scrub.Damage[:], func(d Damage) bool { return !d.valid() })
 	for _, d := range t.damage {
 		if block := d.Offset / BlockBytes; t.stale.Has(block) {
 			t.loseChecksums(block, block+1)
@@ -197,7 +202,8 @@ func (t *Tracker) save() {
 func (t *Tracker) Close(stamp Stamp) {
 	t.io.Lock()
 	defer t.io.Unlock()
-	if t.header.Closed = stamp; stamp != (Stamp{}) {
+	if t.header.Closed = stamp.Exact; stamp != (Stamp{}) && t.active.Load() {
+		_ = t.file.writeRecord(stamp, stampAt) // without it only the same file matches
 		t.save()
 	}
 	if t.Disable(); t.file != nil {

@@ -1,6 +1,7 @@
 package fsproxy
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -21,13 +22,31 @@ func OpenLocal(path string) (Dir, error) {
 	if len(volumes) == 0 {
 		return dir, nil
 	}
-	for _, v := range volumes {
-		if err := v.CheckMounted(); err != nil {
+	for link := range volumes {
+		if err := volume.Available(link); err != nil {
 			dir.Close()
-			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+			if !errors.Is(err, volume.ErrGone) {
+				err = unmountedError{err}
+			}
+			return nil, err
 		}
 	}
-	return volumeDir{dir}, nil
+	for link := range volumes {
+		if _, err := os.Stat(link); !errors.Is(err, fs.ErrNotExist) {
+			return volumeDir{dir}, nil
+		}
+	}
+	dir.Close()
+	return nil, fmt.Errorf("%w: the drive has none of its files", volume.ErrGone)
+}
+
+// ErrUnmounted is the kind of ErrUnavailable for a directory whose volumes are on storage that is expected back.
+var ErrUnmounted = errors.New("the storage is not mounted")
+
+type unmountedError struct{ error }
+
+func (unmountedError) Is(target error) bool {
+	return target == ErrUnmounted || target == ErrUnavailable
 }
 
 type volumeDir struct{ Dir }

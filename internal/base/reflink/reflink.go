@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
@@ -23,8 +24,6 @@ const (
 	// A piece ends after this many extents or bytes of data. Holes are free.
 	pieceExtents = 32
 	pieceBytes   = 1 << 30
-
-	noCOW = 0x00800000 // FS_NOCOW_FL
 )
 
 // Supported reports whether a path is on XFS or Btrfs. Others, such as ZFS and NFS, accept some clone calls and fail or shorten others.
@@ -75,8 +74,8 @@ func Check(src *os.File, dir string) error {
 func Prepare(dst, src *os.File) error {
 	want, srcErr := unix.IoctlGetUint32(int(src.Fd()), unix.FS_IOC_GETFLAGS)
 	have, dstErr := unix.IoctlGetUint32(int(dst.Fd()), unix.FS_IOC_GETFLAGS)
-	if srcErr == nil && dstErr == nil && (want^have)&noCOW != 0 {
-		return os.NewSyscallError("set file attributes", unix.IoctlSetPointerInt(int(dst.Fd()), unix.FS_IOC_SETFLAGS, int(have^noCOW)))
+	if srcErr == nil && dstErr == nil && (want^have)&durable.NoCOWFlag != 0 {
+		return os.NewSyscallError("set file attributes", unix.IoctlSetPointerInt(int(dst.Fd()), unix.FS_IOC_SETFLAGS, int(have^durable.NoCOWFlag)))
 	}
 	return nil
 }

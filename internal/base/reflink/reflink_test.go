@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
@@ -43,7 +44,7 @@ func TestClone(t *testing.T) {
 		t.Run(kind+"/fragmented, dirty and unaligned", func(t *testing.T) {
 			src, dst, pieces := create(t, dir), create(t, dir), 0
 			if kind == "btrfs" {
-				check(unix.IoctlSetPointerInt(int(src.Fd()), unix.FS_IOC_SETFLAGS, noCOW))
+				check(unix.IoctlSetPointerInt(int(src.Fd()), unix.FS_IOC_SETFLAGS, durable.NoCOWFlag))
 			}
 			check(src.Truncate(200*Align + 512))
 			for i := range int64(201) {

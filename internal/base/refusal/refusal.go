@@ -24,6 +24,11 @@ var (
 	ErrEnding = errors.New("the daemon is stopping")
 )
 
+// Errorf returns an ErrRefused with a formatted reason.
+func Errorf(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", ErrRefused, fmt.Errorf(format, args...))
+}
+
 // NoMember is the error for a member that the cluster does not have.
 func NoMember(name string) error {
 	return fmt.Errorf("%w: %q is not a member of the cluster", ErrRefused, name)

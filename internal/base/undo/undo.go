@@ -3,9 +3,12 @@
 // A region is copied into the log before its first change. On XFS and Btrfs that is a reflink. Time and space therefore
 // depend on what is overwritten, and not on the disks' size. The log is one sparse file:
 //
-//	0      header   CRC-32, magic, ID, time, and each disk's size; little endian
-//	4096   bitmap   of the saved regions. A bit is written only after its region is durable
-//	then   content  of all disks in order, each from a multiple of reflink.Align on
+//	0      header     CRC-32, magic, ID, time, and each disk's size and name; little endian
+//	4096   bitmap     of the saved regions. A bit is written only after its region is durable
+//	then   checksums  a cbt.Region in 4096 bytes for each region; not in a log of version 0.5.0
+//	then   content    of all disks in order, each from a multiple of reflink.Align on
+//
+// A reflink can't cross file systems, so a disk on named storage has a part: a log with the same ID and only that disk, beside its volume.
 package undo
 
 import (
@@ -22,6 +25,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/internal/base/reflink"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
@@ -30,12 +34,14 @@ const (
 	// FileName is the log's name in a guest's directory.
 	FileName = "previous"
 	// RegionBytes is the unit in which content is saved.
-	RegionBytes = 4 << 20
+	RegionBytes = cbt.RegionBytes
 
-	magic    = 0x31555850 // "PXU1"
-	bitmapAt = 4096
-	maxDisks = 64
-	maxBytes = 1 << 50 // of a disk
+	magic     = 0x32555850 // "PXU2"
+	oldMagic  = 0x31555850 // "PXU1", of version 0.5.0
+	sumsBytes = 4096       // of a region
+	bitmapAt  = 4096
+	maxDisks  = 64
+	maxBytes  = 1 << 50 // of a disk
 )
 
 // Header says what a log restores.
@@ -43,6 +49,15 @@ type Header struct {
 	ID    uint64 // 0: the log is empty
 	Time  time.Time
 	Sizes []int64 // 0 for a disk with nothing to keep
+
+	names []uint64 // the hashes of the disks' file names; nil in a log of version 0.5.0
+	apart uint64   // a bit for each disk that is in a part
+}
+
+// Disk describes a disk to Begin.
+type Disk struct {
+	Path string
+	Size int64 // 0: it has nothing to keep
 }
 
 type storedHeader struct {
@@ -50,6 +65,8 @@ type storedHeader struct {
 	ID           uint64
 	Unix         int64
 	Sizes        [maxDisks]int64
+	Names        [maxDisks]uint64
+	Apart        uint64
 }
 
 // ReadHeader returns the zero Header for a log that is empty or damaged.
@@ -60,14 +77,32 @@ func ReadHeader(f io.ReaderAt) (Header, error) {
 		return Header{}, err
 	}
 	_, err := binary.Decode(b[4:], binary.LittleEndian, &s)
-	valid := err == nil && s.Magic == magic && s.Count <= maxDisks && binary.LittleEndian.Uint32(b) == crc32.ChecksumIEEE(b[4:])
+	valid := err == nil && (s.Magic == magic || s.Magic == oldMagic) && s.Count <= maxDisks && binary.LittleEndian.Uint32(b) == crc32.ChecksumIEEE(b[4:])
 	for _, size := range s.Sizes {
 		valid = valid && size >= 0 && size <= maxBytes
 	}
 	if !valid {
 		return Header{}, err
 	}
-	return Header{s.ID, time.Unix(s.Unix, 0), s.Sizes[:s.Count]}, nil
+	return s.header(), nil
+}
+
+func (s *storedHeader) header() Header {
+	h := Header{ID: s.ID, Time: time.Unix(s.Unix, 0), Sizes: s.Sizes[:s.Count]}
+	if s.Magic == magic {
+		h.names, h.apart = s.Names[:s.Count], s.Apart
+	}
+	return h
+}
+
+// Fits reports whether what the log has for a disk can be restored to d: the file has the same name, has not shrunk, and has its part.
+func (l *Log) Fits(disk int, d Disk) bool {
+	size := l.Size(disk)
+	if size == 0 {
+		return true
+	}
+	holder, i := l.holder(disk)
+	return d.Size >= size && (l.names == nil || l.names[disk] == cbt.NameHash(d.Path)) && holder != nil && holder.ID == l.ID && holder.Size(i) == size
 }
 
 // Log is an open undo log. It is not safe for concurrent use.
@@ -76,8 +111,10 @@ type Log struct {
 	f      *os.File
 	first  []int64 // each disk's first bit
 	dataAt []int64 // where each disk's content begins
+	sumsAt int64   // 0: it has no checksums
 	saved  []byte
-	dirty  map[int64]bool // bytes of saved that Sync has yet to write
+	dirty  map[int64]bool  // bytes of saved that Sync has yet to write
+	parts  map[uint64]*Log // by cbt.NameHash
 
 	freeing sync.WaitGroup
 	hurry   context.CancelFunc // ends the pauses of freeing
@@ -85,7 +122,7 @@ type Log struct {
 
 // Open reads a log, and takes the file over unless it fails.
 func Open(f *os.File) (*Log, error) {
-	l := &Log{f: f, hurry: func() {}}
+	l := &Log{f: f, parts: map[uint64]*Log{}, hurry: func() {}}
 	h, err := ReadHeader(f)
 	if err != nil || h.ID == 0 {
 		return l, err
@@ -104,14 +141,18 @@ func regionsIn(bytes int64) int64 { return (bytes + RegionBytes - 1) / RegionByt
 func (l *Log) layOut(h Header) (size int64) {
 	var regions int64
 	l.Header, l.first, l.dirty = h, nil, map[int64]bool{}
-	for _, bytes := range h.Sizes {
-		l.first, regions = append(l.first, regions), regions+regionsIn(bytes)
+	for disk := range h.Sizes {
+		l.first, regions = append(l.first, regions), regions+regionsIn(h.ownSize(disk))
 	}
 	l.saved = make([]byte, (regions+7)/8)
-	l.dataAt, size = nil, bitmapAt+int64(len(l.saved))
-	for _, bytes := range h.Sizes {
+	l.dataAt, l.sumsAt, size = nil, 0, bitmapAt+int64(len(l.saved))
+	if h.names != nil {
+		l.sumsAt = (size + sumsBytes - 1) &^ (sumsBytes - 1)
+		size = l.sumsAt + regions*sumsBytes
+	}
+	for disk := range h.Sizes {
 		at := (size + reflink.Align - 1) &^ (reflink.Align - 1)
-		l.dataAt, size = append(l.dataAt, at), at+bytes
+		l.dataAt, size = append(l.dataAt, at), at+h.ownSize(disk)
 	}
 	return size
 }
@@ -120,14 +161,24 @@ func (l *Log) layOut(h Header) (size int64) {
 func (l *Log) Active() bool { return l != nil && l.ID != 0 }
 
 // Begin durably starts a new log, for disks whose content is durable and dates from a time. After an error, call Discard.
-func (l *Log) Begin(sizes []int64, at time.Time) error {
+func (l *Log) Begin(disks []Disk, at time.Time) error { return l.begin(rand.Uint64()|1, disks, at) }
+
+func (l *Log) begin(id uint64, disks []Disk, at time.Time) error {
 	l.finishFreeing()
-	s := storedHeader{Magic: magic, Count: uint32(len(sizes)), ID: rand.Uint64() | 1, Unix: at.Unix()}
-	copy(s.Sizes[:], sizes)
+	s := storedHeader{Magic: magic, Count: uint32(len(disks)), ID: id, Unix: at.Unix()}
+	for i, d := range disks {
+		s.Sizes[i], s.Names[i] = d.Size, cbt.NameHash(d.Path)
+		if part := l.parts[s.Names[i]]; part != nil && d.Size > 0 {
+			s.Apart |= 1 << i
+			if err := part.begin(id, disks[i:i+1], at); err != nil {
+				return errors.Join(err, l.Discard())
+			}
+		}
+	}
 	b := make([]byte, bitmapAt)
 	_, err := binary.Encode(b[4:], binary.LittleEndian, &s)
 	binary.LittleEndian.PutUint32(b, crc32.ChecksumIEEE(b[4:]))
-	if err := errors.Join(err, l.f.Truncate(0), l.f.Sync(), l.f.Truncate(l.layOut(Header{s.ID, at, sizes}))); err != nil {
+	if err := errors.Join(err, l.f.Truncate(0), l.f.Sync(), l.f.Truncate(l.layOut(s.header()))); err != nil {
 		return err
 	}
 	return l.writeHeader(b)
@@ -148,24 +199,32 @@ func (l *Log) Size(disk int) int64 {
 
 // Has reports whether the region around an offset below Size is saved.
 func (l *Log) Has(disk int, offset int64) bool {
+	l, disk = l.holder(disk)
 	bit := l.first[disk] + offset/RegionBytes
 	return l.saved[bit/8]&(1<<(bit%8)) != 0
 }
 
-// Save saves the region around an offset, which the log does not have yet. It may be overwritten after Sync.
-func (l *Log) Save(disk int, from *os.File, offset int64) error {
+// Save saves the region around an offset, which the log does not have yet, with its checksums. It may be overwritten after Sync.
+func (l *Log) Save(disk int, from *os.File, sums *cbt.Tracker, offset int64) error {
+	l, disk = l.holder(disk)
 	offset -= offset % RegionBytes
-	if err := copyRange(l.f, l.dataAt[disk]+offset, from, offset, min(RegionBytes, l.Size(disk)-offset)); err != nil {
+	bit, n := l.first[disk]+offset/RegionBytes, min(RegionBytes, l.Size(disk)-offset)
+	err := copyRange(l.f, l.dataAt[disk]+offset, from, offset, n)
+	if err == nil && l.sumsAt != 0 {
+		err = binary.Write(io.NewOffsetWriter(l.f, l.sumsAt+bit*sumsBytes), binary.LittleEndian, sums.Export(offset, n))
+	}
+	if err != nil {
 		return err
 	}
-	bit := l.first[disk] + offset/RegionBytes
 	l.saved[bit/8] |= 1 << (bit % 8)
 	l.dirty[bit/8] = true
 	return nil
 }
 
 // Sync makes the saved regions durable.
-func (l *Log) Sync() error {
+func (l *Log) Sync() error { return l.withParts((*Log).sync) }
+
+func (l *Log) sync() error {
 	if len(l.dirty) == 0 {
 		return nil
 	}
@@ -192,9 +251,15 @@ func (l *Log) Regions(disk int) iter.Seq2[int64, int64] {
 	}
 }
 
-// Restore writes one of Regions back to its disk.
-func (l *Log) Restore(disk int, to *os.File, offset, n int64) error {
-	return copyRange(to, offset, l.f, l.dataAt[disk]+offset, n)
+// Restore writes one of Regions back to its disk, and returns the checksums that it had.
+func (l *Log) Restore(disk int, to *os.File, offset, n int64) (*cbt.Region, error) {
+	l, disk = l.holder(disk)
+	sums := new(cbt.Region)
+	err := copyRange(to, offset, l.f, l.dataAt[disk]+offset, n)
+	if err == nil && l.sumsAt != 0 {
+		err = binary.Read(io.NewSectionReader(l.f, l.sumsAt+(l.first[disk]+offset/RegionBytes)*sumsBytes, sumsBytes), binary.LittleEndian, sums)
+	}
+	return sums, err
 }
 
 // copyRange shares blocks where it can. Unlike the clone ioctl, it is allowed in a confined process.
@@ -202,6 +267,9 @@ func copyRange(dst *os.File, to int64, src *os.File, from, n int64) error {
 	for end := from + n; from < end; {
 		switch copied, err := unix.CopyFileRange(int(src.Fd()), &from, int(dst.Fd()), &to, int(end-from), 0); {
 		case err == unix.EINTR:
+		case err == unix.EXDEV: // the disk was hot-plugged on named storage, or has been moved
+			_, err := io.CopyN(io.NewOffsetWriter(dst, to), io.NewSectionReader(src, from, end-from), end-from)
+			return err
 		case err != nil:
 			return os.NewSyscallError("copy_file_range", err)
 		case copied == 0:
@@ -211,15 +279,18 @@ func copyRange(dst *os.File, to int64, src *os.File, from, n int64) error {
 	return nil
 }
 
-// Space returns the free and total bytes of the log's file system.
-func (l *Log) Space() (free, total uint64, err error) {
+// Space returns the free and total bytes of the file system that keeps a disk's regions.
+func (l *Log) Space(disk int) (free, total uint64, err error) {
+	l, _ = l.holder(disk)
 	var fs unix.Statfs_t
 	err = unix.Fstatfs(int(l.f.Fd()), &fs)
 	return fs.Bavail * uint64(fs.Bsize), fs.Blocks * uint64(fs.Bsize), err
 }
 
 // Discard durably invalidates the log, and frees its space in the background.
-func (l *Log) Discard() error {
+func (l *Log) Discard() error { return l.withParts((*Log).discard) }
+
+func (l *Log) discard() error {
 	l.finishFreeing()
 	l.Header, l.saved = Header{}, nil
 	if info, err := l.f.Stat(); err == nil && info.Size() == 0 {
@@ -257,6 +328,8 @@ func (l *Log) Close() error {
 	if l == nil {
 		return nil
 	}
-	l.finishFreeing()
-	return l.f.Close()
+	return l.withParts(func(l *Log) error {
+		l.finishFreeing()
+		return l.f.Close()
+	})
 }

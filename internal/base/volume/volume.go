@@ -4,6 +4,8 @@
 //
 // A volume's name is never reused, so renaming its link is as atomic as renaming a file. The link is created first and
 // removed last, so a crash leaves no volume without an owner. Links that an operator has made own nothing.
+//
+// A path proves nothing about what is mounted there. A storage directory therefore has an Identity, and a linked disk file has a Generation.
 package volume
 
 import (
@@ -20,11 +22,7 @@ import (
 	"syscall"
 
 	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/plain"
 )
-
-// Marker is the file that makes a directory usable although it is not a mount point.
-const Marker = ".pollux-storage"
 
 // The subdirectories of a storage directory.
 const (
@@ -41,32 +39,17 @@ type Volume struct{ Root, Area, Folder, Name string }
 // Path is the volume's file.
 func (v Volume) Path() string { return filepath.Join(v.Root, v.Area, v.Folder, v.Name) }
 
-// CheckMounted fails for a storage directory that may be the empty mount point of a missing file system.
-func CheckMounted(root string) error {
-	var dir, parent syscall.Stat_t
-	if err := cmp.Or(syscall.Stat(root+"/.", &dir), syscall.Stat(root+"/..", &parent)); err != nil { // "/." triggers an automount
-		// Not wrapped: callers take fs.ErrNotExist for a volume that is gone.
-		return errors.New(root + " is not available (" + err.Error() + "): mount its file system")
-	}
-	marker := filepath.Join(root, Marker)
-	if _, err := os.Lstat(marker); err != nil && dir.Dev == parent.Dev {
-		return fmt.Errorf("%s is not mounted: mount it or, if it is meant to be an ordinary directory, run `touch %s`", root, plain.Shell(marker))
-	}
-	return nil
+// OriginalName is Name without its unique part.
+func (v Volume) OriginalName() string {
+	ext := filepath.Ext(v.Name)
+	base := strings.TrimSuffix(v.Name, ext)
+	return strings.TrimSuffix(base, filepath.Ext(base)) + ext
 }
 
-// CheckMounted fails if the volume's storage is not mounted. It does not suggest the Marker, with which the volume would count as lost.
-func (v Volume) CheckMounted() error {
-	if CheckMounted(v.Root) != nil {
-		return fmt.Errorf("%s is not mounted: mount the file system that has %s", v.Root, v.Name)
-	}
-	return nil
-}
-
-// CheckIn is CheckMounted for the volumes of a directory.
+// CheckIn is Awaited for the volumes of a directory.
 func CheckIn(dir string) (err error) {
-	for _, v := range In(dir) {
-		err = cmp.Or(err, v.CheckMounted())
+	for link := range In(dir) {
+		err = cmp.Or(err, Awaited(link))
 	}
 	return err
 }
@@ -76,13 +59,22 @@ func Is(path string) bool { return layout.MatchString(path) }
 
 // Of returns the volume that a path owns. It does not access the storage.
 func Of(link string) (Volume, bool) {
-	target, _ := os.Readlink(link)
-	m := layout.FindStringSubmatch(target)
-	var st syscall.Stat_t
-	if m == nil || syscall.Lstat(link, &st) != nil || int(st.Uid) != os.Geteuid() { // a guest's process can create links too
+	to := readOwnLink(link)
+	m := layout.FindStringSubmatch(to)
+	if m == nil {
 		return Volume{}, false
 	}
 	return Volume{m[1], m[2], m[3], m[4]}, true
+}
+
+// readOwnLink ignores the links of other users, because a guest's process can create links too.
+func readOwnLink(link string) string {
+	var st syscall.Stat_t
+	if syscall.Lstat(link, &st) != nil || int(st.Uid) != os.Geteuid() {
+		return ""
+	}
+	to, _ := os.Readlink(link)
+	return to
 }
 
 // Create makes an empty volume and its link, durably. It adds a unique part to v.Name, which needs an extension.
@@ -131,17 +123,34 @@ func (v Volume) Link(link string) error {
 	return durable.Rename(next, link)
 }
 
-// Remove deletes a file or link, and the volume that it owns. While the storage is not mounted, it fails and keeps the link.
+// Remove deletes a file or link, and the volume that it owns. It fails and keeps the link while the volume is unavailable, unless its storage is gone.
 func Remove(path string) error {
 	if v, owns := Of(path); owns {
-		if err := v.CheckMounted(); err != nil {
-			return err
+		err := Available(path)
+		if err == nil {
+			err = v.remove()
 		}
-		if err := cmp.Or(os.Remove(v.Path()), durable.SyncDir(filepath.Dir(v.Path()))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !errors.Is(err, ErrGone) {
 			return err
 		}
 	}
-	return os.Remove(path)
+	err := os.Remove(path)
+	if err == nil {
+		_ = os.Remove(path + GenerationSuffix) // it holds for no other file
+	}
+	return err
+}
+
+func (v Volume) remove() error {
+	for _, path := range []string{v.Path() + PreviousSuffix, v.Path() + GenerationSuffix, v.Path()} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := durable.SyncDir(filepath.Dir(v.Path())); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // In returns the volumes that the entries of a directory own, by link.
@@ -178,30 +187,41 @@ func SetAside(dir, folder string) (err error) {
 }
 
 func (v Volume) rename(link string, to Volume) error {
-	if err := CheckMounted(v.Root); err != nil {
+	if err := Available(link); errors.Is(err, ErrGone) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := durable.MkdirAll(filepath.Dir(to.Path()), 0o700); err != nil {
 		return err
 	}
+	_ = os.Rename(v.Path()+PreviousSuffix, to.Path()+PreviousSuffix) // most volumes have none
 	if err := durable.Rename(v.Path(), to.Path()); err != nil {
 		return err
 	}
-	_ = syscall.Rmdir(filepath.Dir(v.Path())) // if it is empty now
+	_ = os.Rename(v.Path()+GenerationSuffix, to.Path()+GenerationSuffix) // snapshots have none
+	_ = syscall.Rmdir(filepath.Dir(v.Path()))                            // if it is empty now
 	return to.Link(link)
 }
 
-// Relocate repairs the links in a directory after a storage directory has got another path, which is among roots.
-func Relocate(dir string, roots []string) (err error) {
+// Relocate repairs the links in a directory after a storage directory has got another path, which is among roots. It follows only copies that
+// have the recorded generation. A file that still exists at the old path is left only if idle is true: then no process of the guest may be starting.
+func Relocate(dir string, roots []string, idle bool) (err error) {
 	for link, v := range In(dir) {
 		if slices.Contains(roots, v.Root) {
 			continue
 		}
-		if _, missing := os.Stat(link); !errors.Is(missing, fs.ErrNotExist) {
-			continue // a file elsewhere would be a copy, perhaps an old one
+		old, missing := os.Stat(link)
+		if _, stamped, _ := readRecord(link); !errors.Is(missing, fs.ErrNotExist) && (!idle || !stamped || checkUnused(link) != nil) {
+			continue
 		}
 		for _, v.Root = range roots {
-			if _, missing := os.Stat(v.Path()); missing == nil && CheckMounted(v.Root) == nil {
+			info, missing := os.Stat(v.Path())
+			if missing != nil || CheckMounted(v.Root) != nil || verifyAt(link, v.Path()) != nil {
+				continue
+			}
+			// The old file may have been repaired offline since, or the copy may be incomplete.
+			if old == nil || info.Size() == old.Size() && info.ModTime().Add(timeSlack).After(old.ModTime()) {
 				err = errors.Join(err, v.Link(link))
 				break
 			}

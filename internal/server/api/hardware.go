@@ -21,6 +21,9 @@ var SetHardware = declare(Declaration{
 		return nil, refusal.ErrOutdated
 	}
 	q.Hardware = c.before.SplitRemovals(q.Hardware)
+	if c.d.Node().CheckLevel(6) == nil { // until level 6, a new disk gets the ID of a removed one
+		q.DropDisks, q.RemoveDisks = append(q.DropDisks, q.RemoveDisks...), nil
+	}
 	var matters bool
 	if c.conflict, matters = overlap.ForHardware(c.before, q.Hardware); !matters {
 		c.conflict = overlap.Request{}

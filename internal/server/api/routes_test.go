@@ -107,6 +107,8 @@ var allowed = map[string]string{
 	"POST /api/v1/placement":                        "administrator",
 	"POST /api/v1/guests/{name}/placement":          "administrator",
 	"POST /api/v1/guests/{name}/hosts":              "administrator",
+	"POST /api/v1/members/{name}/purge-storage":     "administrator",
+	"POST /api/v1/members/{name}/forget-storage":    "administrator",
 	"POST /api/v1/members/{name}/replace":           "administrator",
 	"POST /api/v1/trials":                           "administrator",
 	"POST /api/v1/tokens":                           "administrator",

@@ -140,7 +140,8 @@ var seen = map[string]string{
 		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
 		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
-		hostinfo.Storage: Host Name Path Problem
+		hostinfo.Storage: Host ID Name Path Problem
+		hostinfo.Volume: Path
 		hostinfo.GuestStorage: Guest
 		hostinfo.LostRange: Disk
 		hostinfo.Snapshot: Guest Host Name NotFrozen Note State

@@ -185,6 +185,8 @@ func (d *dryRuns) guests(a *machine, dir string) {
 func (d *dryRuns) members(a, b *machine) {
 	const member = "/members/{name}"
 	inHours := func(n int) string { return time.Now().Add(time.Duration(n) * time.Hour).Format(time.RFC3339) }
+	d.refuses(member+"/purge-storage", "b", `"storage":"missing","confirm":"b"`)
+	d.refuses(member+"/forget-storage", "b", `"storage":"missing","confirm":"b"`)
 	d.accepts(member+"/maintenance-window", "b", `"from":"`+inHours(24)+`","until":"`+inHours(26)+`"`)
 	d.refuses(member+"/maintenance", "b", `"on":true,"until":"`+inHours(1)+`"`)
 	d.once("DELETE "+member+"/maintenance-window", "b", "")

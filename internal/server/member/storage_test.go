@@ -26,6 +26,10 @@ func (m *machine) wantVolumes(area string, want int) {
 	m.t.Helper()
 	m.eventually(fmt.Sprintf("%s has %d files in %s", m.cfg.Name, want, area), func() bool {
 		files, _ := filepath.Glob(filepath.Join(m.cfg.Storage["bulk"], area, "*", "*"))
+		files = slices.DeleteFunc(files, func(file string) bool { // the stamp of an existing volume
+			disk, stamp := strings.CutSuffix(file, volume.GenerationSuffix)
+			return stamp && second(os.Stat(disk)) == nil
+		})
 		return len(files) == want
 	})
 }
@@ -40,6 +44,7 @@ func (m *machine) seesStorage(what, host, name string, ok func(console.Storage) 
 
 func TestADiskMovesToNamedStorage(t *testing.T) {
 	t.Parallel()
+	const idBytes, stampBytes = 4096, 4096 // a page each
 	bulkA, bulkB, unmounted := loopdev.Tmpfs(t, 20<<20), loopdev.Tmpfs(t, 20<<20), t.TempDir()
 	a, b, w := trio(t)
 	ctx, c := t.Context(), w.client
@@ -69,7 +74,7 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 
 	b.restartWithBulk(bulkB)
 	os.WriteFile(bulkB+"/filler", make([]byte, 16<<20), 0o600)
-	w.seesStorage("it is full", "b", "bulk", func(s console.Storage) bool { return s.OtherBytes == 16<<20 })
+	w.seesStorage("it is full", "b", "bulk", func(s console.Storage) bool { return s.OtherBytes == 16<<20+idBytes })
 	says(t, "into the reserve", second(move(0, "bulk")), console.CodeRefused, "reserved for guests")
 	os.Remove(bulkB + "/filler")
 	w.does(move(0, "bulk"))
@@ -80,7 +85,7 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 
 	w.does(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "one"}))
 	w.seesStorage("its use is listed", "a", "bulk", func(s console.Storage) bool {
-		return len(s.Guests) == 1 && s.ProvisionedBytes == 1<<20 && s.DiskBytes > 0 && s.SnapshotBytes > 0 && s.OtherBytes == 0
+		return len(s.Guests) == 1 && s.ProvisionedBytes == 1<<20 && s.DiskBytes > 0 && s.SnapshotBytes > 0 && s.OtherBytes == idBytes+stampBytes
 	})
 	write(a, "later")
 	w.does(c.Revert(ctx, "g", console.RestoreRequest{Snapshot: "one", Confirm: "g", NoUndo: true}))

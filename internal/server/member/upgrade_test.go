@@ -108,7 +108,7 @@ func TestRollingUpgrade(t *testing.T) {
 // The same from older releases, which raises the cluster's level.
 func TestRollingUpgradeRaisesTheLevel(t *testing.T) {
 	t.Parallel()
-	for _, number := range []string{"0.2.0", "0.3.0"} {
+	for _, number := range []string{"0.2.0", "0.3.0", "0.4.0"} {
 		t.Run(number, func(t *testing.T) { rollingUpgrade(t, versions.Release(t, number)) })
 	}
 }
@@ -168,7 +168,9 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 			t.Fatalf("through %s: %+v, %v", name, g, err)
 		}
 		other := fmt.Sprintf("g-%d-%s", i, name)
-		if _, err := c.Create(ctx, console.CreateRequest{Name: other, Spec: spec()}); err != nil {
+		twoDisks := spec()
+		twoDisks.Disks = slices.Repeat(twoDisks.Disks, 2)
+		if _, err := c.Create(ctx, console.CreateRequest{Name: other, Spec: twoDisks}); err != nil {
 			t.Fatalf("through %s: %v", name, err)
 		}
 		if _, err := c.AddUser(ctx, console.AddUserRequest{Name: other, Role: "viewer"}); err != nil {
@@ -214,6 +216,12 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if err == nil {
 		_, err = m.client.SetRestartDelay(ctx, "g", console.SetRestartDelayRequest{RestartDelayMS: 30000})
 	}
+	if (err == nil) != (level >= 5 || len(old) == 0) {
+		t.Errorf("an order of level 5 at level %d: %v", level, err)
+	}
+	if err == nil {
+		err = removeDisks(t, m, fmt.Sprintf("g-%d-%s", i, order[2]), level >= 6 || len(old) == 0)
+	}
 	if len(old) == 0 || level == consensus.Level {
 		if err != nil {
 			t.Errorf("all members are of level %d: %v", consensus.Level, err)
@@ -226,9 +234,11 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if !isCode(err, console.CodeRefused) {
 		t.Fatalf("an order that %v can't understand: %v", old, err)
 	}
-	delayed := spec()
-	delayed.RestartDelayMS = 30000
-	says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
+	if level < 5 {
+		delayed := spec()
+		delayed.RestartDelayMS = 30000
+		says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
+	}
 	if level < 4 {
 		refusedBelowLevel4(t, m, all[old[0]].client, level)
 	}
@@ -240,6 +250,19 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if s, err := m.client.Status(ctx); err != nil || s.Level != level || len(s.Behind) != len(old) {
 		t.Errorf("%v are to be upgraded: level %d, behind %v, %v", old, s.Level, s.Behind, err)
 	}
+}
+
+// removeDisks replaces the second of a guest's two disks, which works at any level, and returns the outcome of removing its first one.
+func removeDisks(t *testing.T, m *machine, guest string, hasIDs bool) error {
+	t.Helper()
+	change := func(h pact.Hardware) (*console.Guest, error) {
+		return m.client.SetHardware(t.Context(), guest, console.SetHardwareRequest{Hardware: h})
+	}
+	g, err := change(pact.Hardware{RemoveDisks: []int{1}, AddDisks: spec().Disks})
+	if err != nil || (g.Spec.DiskID(1) == 2) != hasIDs {
+		t.Fatalf("replace the last disk: %+v, %v", g, err)
+	}
+	return second(change(pact.Hardware{RemoveDisks: []int{0}}))
 }
 
 // refusedBelowLevel4 gives orders that need level 4, through an upgraded member and a released one.
@@ -320,7 +343,7 @@ func noWayBack(t *testing.T, m *machine, before string) {
 func TestBothVersionsComeToTheSameState(t *testing.T) {
 	t.Parallel()
 	now := versions.Now(t)
-	for _, number := range []string{versions.Released.Number, "0.3.0", "0.2.0"} {
+	for _, number := range []string{versions.Released.Number, "0.4.0", "0.3.0", "0.2.0"} {
 		t.Run(number, func(t *testing.T) {
 			before := versions.Release(t, number)
 			const seeds, entries = 20, 2000
@@ -406,7 +429,12 @@ func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
 		case pact.SetHosts:
 			c.Hosts = []string{"b", pick("a", "c")}
 		case pact.SetHardware:
-			c.Hardware.CPUs = 1 + r.IntN(4)
+			switch c.Hardware.CPUs = 1 + r.IntN(4); r.IntN(3) {
+			case 0:
+				c.Hardware.AddDisks = spec().Disks
+			case 1:
+				c.Hardware.RemoveDisks = []int{r.IntN(3)}
+			}
 		}
 		if level := c.Kind.Level(); level > 1 {
 			e = map[string]any{"level": level, "command": c}

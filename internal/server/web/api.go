@@ -39,6 +39,7 @@ var templateOperations = map[string]permission{
 	"AcceptLog": api.AcceptLog, "AddReceiver": api.AddReceiver, "AddUser": api.AddUser, "ArchiveLogs": api.ArchiveLogs,
 	"CancelDiskJob": api.CancelDiskJob, "CreateGuest": api.CreateGuest, "IssueToken": api.IssueToken, "RenewUser": api.RenewUser,
 	"ScanBackups": api.ScanBackups, "SetBackupPolicy": api.SetBackupPolicy, "SetLabels": api.SetLabels, "SetPlacement": api.SetPlacement,
+	"ForgetStorage": api.ForgetStorage, "PurgeStorage": api.PurgeStorage,
 	"SetHardware": api.SetHardware, "SetSite": api.SetSite, "EnableEncryption": api.EnableEncryption, "TestReceiver": api.TestReceiver, "CollectGuestData": api.CollectGuestData,
 }
 

@@ -122,7 +122,6 @@ func TestTheEditorSendsOnlyChanges(t *testing.T) {
 		{"disk-0", "16, 20,480", "enter one size", ""},
 		{"disk-1", "512M", "cannot shrink", ""},
 		{"mac-0", "52:54:00:29:af:*&", `id="mac-0-wrong"`, ""},
-		{"remove", "disk-0", `id="disk-1"`, ""},
 	} {
 		f := openForm(t, editable(t, invented.Calm()), editorPath).submit(c.id, c.value).shows(c.review)
 		if early := f.sent(); early != "" || f.submit().sent() != c.want {
@@ -145,6 +144,21 @@ func TestDevicesAreAddedAndRemoved(t *testing.T) {
 	f.submit("net-0", "lan", "cpus", "1").shows(`id="net-0-wrong"`, "NIC 1: Network")
 	f.site.Refuse = nil
 	if f.submit().shows("vCPUs 4 1 Now").submit(); f.sent() != `{"cards":[{"bridge":"lan","card":1}],"cpus":1}` {
+		t.Error(f.sent())
+	}
+}
+
+func TestTheFirstDiskIsRemoved(t *testing.T) {
+	f := openForm(t, editable(t, invented.Calm()), editorPath+"?remove=disk-0").shows(`<option value="1"`)
+	f.submit("boot_disk", "1").shows("virtio removed At the next start").submit("confirm", "g")
+	if f.sent() != `{"boot_disk":1,"remove_disks":[0]}` {
+		t.Error(f.sent())
+	}
+
+	// While the removal is pending, the only row is disk 1, which stays.
+	f = openForm(t, editable(t, invented.Calm(), pact.Hardware{DropDisks: []int{0}, BootDisk: new(1)}), editorPath)
+	f.submit("remove", "disk-1").shows(`id="disk-0"`).submit("disk-0", "2G").shows("Disk 1: Size 1 GiB 2 GiB Now")
+	if f.submit(); f.sent() != `{"disk_bytes":[0,2147483648]}` {
 		t.Error(f.sent())
 	}
 }

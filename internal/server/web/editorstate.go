@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -16,7 +17,7 @@ import (
 // deviceKind describes the rows of disks or NICs. Each column is a form field that occurs once in every row.
 type deviceKind struct {
 	name, title string
-	// id is the hidden column that says which existing device a row stands for: a disk's number or a NIC's MAC address. A new row has none.
+	// id is the hidden column that says which existing device a row stands for: a disk's ID or a NIC's MAC address. A new row has none.
 	id      string
 	columns []string
 	limit   int
@@ -108,7 +109,7 @@ func specValues(s pact.Spec) url.Values {
 	}
 	var disks, nics []deviceRow
 	for i, d := range s.Disks {
-		disks = append(disks, deviceRow{"disk_id": strconv.Itoa(i), "disk": exactSize(d.SizeBytes), "storage": d.StorageName(), "bus": string(cmp.Or(d.Bus, pact.BusVirtio))})
+		disks = append(disks, deviceRow{"disk_id": fmt.Sprint(s.DiskID(i)), "disk": exactSize(d.SizeBytes), "storage": d.StorageName(), "bus": string(cmp.Or(d.Bus, pact.BusVirtio))})
 	}
 	for _, n := range s.Nets {
 		r := deviceRow{"net_id": n.MAC, "net": n.Bridge, "mac": n.MAC, "model": string(cmp.Or(n.Model, pact.NICVirtio)), "cable": linkUp}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
@@ -54,17 +53,6 @@ func (e *editor) firmwareInputs() []input {
 
 func (e *editor) identityInputs(clocks []option) []input {
 	return e.fill(input{Name: "clock", Options: clocks}, input{Name: "uuid", Help: "Empty: derived from the guest's name"}, input{Name: "serial", Help: "Empty: the UUID"})
-}
-
-func (e *editor) bootDiskInput() input {
-	in := input{Name: "boot_disk"}
-	if e.base.BootDisk == nil {
-		in.Options = []option{{"", "the firmware's choice"}}
-	}
-	for i := range diskRows.rows(e.q) {
-		in.Options = append(in.Options, option{strconv.Itoa(i), diskRows.label(i)})
-	}
-	return in
 }
 
 func (e *editor) diskGroup(s *site) group {

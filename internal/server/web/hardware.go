@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -60,7 +61,9 @@ func openGuestEditor(v *visit) (*guestEditor, error) {
 	}
 	e := &guestEditor{guest: g}
 	e.editor = editor{wrong: faults{}, base: g.Assignment.Numbered(), restrict: e.limits, existing: true}
-	e.current, e.q = specValues(g.Assignment.Next()), specValues(g.Assignment.Next())
+	next := g.Assignment.Next()
+	next.BootDisk = e.base.BootDisk // requests number the disks as base does
+	e.current, e.q = specValues(next), specValues(next)
 	e.page.Hidden = map[string]string{"revision": g.HardwareRevision, "opened": e.current.Encode()}
 	return e, nil
 }
@@ -69,7 +72,7 @@ func (e *guestEditor) limits(k *deviceKind, n int) (r restriction) {
 	pending := len(e.base.Nets) - len(e.guest.Assignment.Waiting.AddCards)
 	if k == diskRows {
 		pending, r.locked = len(e.base.Disks)-len(e.guest.Assignment.Waiting.AddDisks), []string{"storage"}
-		r.stays = n == 0 || slices.Contains(e.q[k.id], strconv.Itoa(n+1))
+		r.stays = len(k.rows(e.q)) == 1
 		if e.base.Disks[n].ReadOnly {
 			r.note, r.locked = "Read-only: its image determines the size.", append(r.locked, "disk")
 		}
@@ -78,6 +81,27 @@ func (e *guestEditor) limits(k *deviceKind, n int) (r restriction) {
 		r.note, r.locked = "Not attached yet. To change it, remove it and add it again.", k.columns
 	}
 	return r
+}
+
+// bootDiskInput offers the disks of the form, by the numbers that they have in the request.
+func (e *guestEditor) bootDiskInput() input {
+	in := input{Name: "boot_disk"}
+	if e.base.BootDisk == nil {
+		in.Options = []option{{"", "the firmware's choice"}}
+	}
+	rows, added := diskRows.rows(e.q), 0 // new disks follow the last one that is not removed at once
+	for _, n := range e.guest.Assignment.Waiting.DropDisks {
+		added = max(added, n+1)
+	}
+	for _, r := range rows {
+		n := e.number(diskRows, r)
+		if n < 0 {
+			n = added
+		}
+		added = max(added, n+1)
+		in.Options = append(in.Options, option{strconv.Itoa(n), diskRows.label(n)})
+	}
+	return in
 }
 
 // lookHardware opens the editor. The address may press one of its buttons.
@@ -166,7 +190,7 @@ func (e *guestEditor) submit(v *visit) (*warned, error) {
 	after, _ := a.With(a.SplitRemovals(h)) // the API reports a refusal
 	var result console.Guest
 	if err := v.run(api.SetHardware.Request(e.guest.Name, r), &result); err != nil {
-		return nil, atRow(*asError(err), after.Waiting.DropCards)
+		return nil, atRow(*asError(err), after.Waiting)
 	}
 	if confirmed && h.Devices() && len(result.Assignment.Steps()) > 0 {
 		return &warned{result.Warnings}, nil
@@ -180,12 +204,13 @@ func (e *guestEditor) submit(v *visit) (*warned, error) {
 	return nil, nil
 }
 
-// atRow renumbers the NIC in an error's field, because the form has no rows for the dropped ones.
-func atRow(e console.Error, dropped []int) error {
-	if path := strings.Split(e.Field, "."); len(path) == 3 && path[0] == "nets" {
+// atRow renumbers the device in an error's field, because the form has no rows for the dropped ones.
+func atRow(e console.Error, pending pact.Hardware) error {
+	dropped := map[string][]int{"nets": pending.DropCards, "disks": pending.DropDisks}
+	if path := strings.Split(e.Field, "."); len(path) == 3 && dropped[path[0]] != nil {
 		n, _ := strconv.Atoi(path[1])
-		before, gone := slices.BinarySearch(dropped, n)
-		if e.Field = pact.NetField(n-before, path[2]); gone {
+		before, gone := slices.BinarySearch(dropped[path[0]], n)
+		if e.Field = fmt.Sprintf("%s.%d.%s", path[0], n-before, path[2]); gone {
 			e.Field = ""
 		}
 	}
@@ -202,7 +227,7 @@ func (e *guestEditor) view(v *visit) (*view, error) {
 		return nil, err
 	}
 	disks := e.diskGroup(s)
-	disks.Told = "Disks can only grow, and only the last of several can be removed. To change a disk's storage, stop the guest and use Move disk."
+	disks.Told = "Disks can only grow. To change a disk's storage, stop the guest and use Move disk."
 	groups := []group{{Inputs: e.sizeInputs()}, disks, e.nicGroup(s)}
 	advanced := group{Title: "Advanced", Folded: true, Inputs: e.identityInputs(clockOptions[1:])}
 	if e.base.Firmware == "" {
@@ -220,6 +245,14 @@ func (e *guestEditor) view(v *visit) (*view, error) {
 		o.Heading, o.Lead, e.page.Sheet.Button = "Review the changes to "+e.guest.Name, "Nothing has been changed yet. Further edits are reviewed again.", "Apply"
 	}
 	return e.show(o, e.page, e.guest.Name+" was not changed"), nil
+}
+
+// DiskRow is the key of a disk's row in the editor; empty if its removal is pending.
+func (b *guestBody) DiskRow(n int) string {
+	if w := b.Assignment.Waiting; slices.Contains(w.RemoveDisks, n) || slices.Contains(w.DropDisks, n) {
+		return ""
+	}
+	return rowKey(diskRows, n, deviceRow{diskRows.id: fmt.Sprint(b.Spec.DiskID(n))})
 }
 
 // NICRow is the key of a NIC's row in the editor; empty if its removal is pending.

@@ -22,7 +22,8 @@ func (e *guestEditor) changes(wanted pact.Spec) (all []difference, h pact.Hardwa
 		switch {
 		case d.kind == nil:
 			changeMachine(&h, d.field, wanted)
-		case d.field == "storage", d.kind == nicRows && slices.Contains(e.guest.Assignment.Waiting.DropCards, d.number):
+		case d.field == "storage", d.kind == nicRows && slices.Contains(e.guest.Assignment.Waiting.DropCards, d.number),
+			d.kind == diskRows && slices.Contains(e.guest.Assignment.Waiting.DropDisks, d.number):
 			continue
 		case d.kind == diskRows:
 			changeDisk(&h, d, wanted.Disks, row)
@@ -111,7 +112,7 @@ func isPending(d difference, a pact.Assignment) bool {
 		return has[d.number] != gets[d.number]
 	}
 	w := a.Waiting
-	added, removed := len(w.AddDisks), w.RemoveDisks
+	added, removed := len(w.AddDisks), slices.Concat(w.RemoveDisks, w.DropDisks)
 	if d.kind == nicRows {
 		added, removed = len(w.AddCards), slices.Concat(w.RemoveCards, w.DropCards)
 	}

@@ -25,7 +25,7 @@ func TestInventoryPages(t *testing.T) {
 		"/guests?sort=-name&name=ehr": {`/guests?name=ehr&amp;sort=-memory`, `"guest-ehr-web"`, `"guest-ehr-db"`},
 		"/guests?sort=nonsense":       {"12 guests"},
 		"/hosts":                      {"3 members are online", "/storage?host=a"},
-		"/storage":                    {"Storage is unavailable: bulk on b", "Thin disks", ">ris<", "1 smaller guest", "no file system is mounted"},
+		"/storage":                    {"Storage is unavailable: bulk on b", "Thin disks", ">ris<", "1 smaller guest", "disk1.5f0c9a1e77b2d403.raw", "no file system is mounted"},
 		"/storage?host=a":             {"default on a, at 75 %", ">ris<", ">phone<"},
 		"/networks":                   {"1 network is failing", "untagged", "VLAN 20", "b lacks the network", ">pacs<"},
 		"/backups":                    {"have no backup", `"backups-triage"`, `"backups-ehr-db"`, "daily 02:00"},

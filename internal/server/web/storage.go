@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/server/api"
 )
 
 // consumersShown is how many guests each storage lists on the page of all hosts.
@@ -17,6 +19,7 @@ type storageCard struct {
 }
 
 func (s storageCard) UsedBytes() uint64 { return s.TotalBytes - min(s.FreeBytes, s.TotalBytes) }
+func (s storageCard) Awaited() bool     { return s.Name != pact.DefaultStorage && !s.Forgotten }
 func (s storageCard) Low() bool         { return s.FreeBytes < s.ReserveBytes }
 
 func (v *visit) diskUse() map[string]uint64 {
@@ -43,8 +46,11 @@ func lookStorage(v *visit) (*view, error) {
 			continue
 		}
 		cards = append(cards, c)
-		if c.Low() {
+		if c.Low() || s.Unowned.Count > 0 {
 			o.Tone = careful
+		}
+		if s.Forgotten {
+			continue
 		}
 		if used := float64(c.UsedBytes()) / float64(max(s.TotalBytes, 1)); s.Problem != "" {
 			unavailable = append(unavailable, s.Name+" on "+s.Host)
@@ -57,4 +63,37 @@ func lookStorage(v *visit) (*view, error) {
 	}
 	o.Body = cards
 	return o, nil
+}
+
+var purgeStorageOrder = order[*station]{
+	ID: "purge-storage", Group: machineGroup, Title: "Purge unowned volumes", keywords: "storage orphaned files", requires: "a host", Typed: true,
+	Notice: "Permanently deletes the volumes on a storage of %[1]s that no guest or snapshot owns. The Storage page lists them.",
+	fits:   (*station).isHost,
+	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Unowned.Count > 0 })},
+	call: bind(api.PurgeStorage, func(s *station, q *formValues) console.PurgeStorageRequest {
+		return console.PurgeStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
+	}),
+}
+
+var forgetStorageOrder = order[*station]{
+	ID: "forget-storage", Group: machineGroup, Title: "Give up storage", keywords: "forget dead drive", requires: "a host", Typed: true,
+	Notice: "Makes %[1]s stop waiting for an unavailable storage. Its disk copies there count as lost, and its snapshots as missing.",
+	fits:   (*station).isHost,
+	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Problem != "" && !s.Forgotten })},
+	call: bind(api.ForgetStorage, func(s *station, q *formValues) console.ForgetStorageRequest {
+		return console.ForgetStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
+	}),
+}
+
+// storageField offers those of a host's named storage that an operation applies to.
+func storageField(applies func(console.Storage) bool) field[*station] {
+	return field[*station]{Name: "storage", Label: "Storage", Must: true, Options: func(v *visit, host *station) (options []option) {
+		all, _ := shared[console.StorageList](v, "/storage") // without it there is nothing to choose
+		for _, s := range all {
+			if s.Host == host.Name && s.Name != pact.DefaultStorage && applies(s) {
+				options = append(options, option{s.Name, s.Name + " (" + s.Path + ")"})
+			}
+		}
+		return options
+	}}
 }

@@ -11,11 +11,11 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/guests/exports"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/tools/export"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
 )
@@ -82,12 +82,12 @@ func (r *Reader) open(ctx context.Context) (err error) {
 	r.guard = &readGuard{process: r.fish.cmd.Process}
 	var disks []string
 	for _, name := range slices.Sorted(maps.Keys(r.point.Disks)) {
-		number, err := strconv.Atoi(strings.TrimPrefix(name, "disk"))
-		if err != nil { // the firmware's variables
+		id, ok := pact.ParseDiskName(name)
+		if !ok { // the firmware's variables
 			continue
 		}
 		sector := uint32(512)
-		if number < len(r.point.Spec.Disks) {
+		if number := slices.Index(r.point.Spec.DiskIDs(), id); number >= 0 {
 			sector, _ = r.point.Spec.Disks[number].Blocks()
 		}
 		file, _ := r.box.Show(sandbox.NewDraft(guardedDisk{r.point.Disks[name], r.guard}, r.point.Disks[name].Size(), sandbox.Limits{}))

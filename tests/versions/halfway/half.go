@@ -402,11 +402,11 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 
 // judge ends the clients and looks at what they have seen.
 func (h *half) judge(ctx context.Context) error {
-	// versions.SameStates needs an entry of the highest level in the log: --restart-delay makes one.
-	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--restart-delay", "30s", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {
+	// versions.SameStates needs an entry of the highest level in the log: removing the first of two disks makes one.
+	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--disk", "1M", "--disk", "1M", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {
 		return err
 	}
-	if _, err := h.stage.Node("a").Client().SetHardware(ctx, "spare", console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 2}, Operator: "halfway"}); err != nil {
+	if _, err := h.stage.Node("a").Client().SetHardware(ctx, "spare", console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 2, DropDisks: []int{0}}, Operator: "halfway"}); err != nil {
 		return err
 	}
 	if err := h.serves(ctx); err != nil {

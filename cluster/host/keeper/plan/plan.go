@@ -66,6 +66,8 @@ type Disk struct {
 	// Lost says that there may have been a marker that can't be read any more: a mark is damaged, or its disk or the whole directory is
 	// gone. That does not prove that there was none.
 	Lost bool
+	// Missing says why a linked disk file is not the copy that the marks describe: it is gone, or shows another generation. That copy may return.
+	Missing string
 	// Made is the term in which the guest's directory was made anew on a host that may have held a disk of the guest before; 0: it was not.
 	// Markers of that term and of earlier ones may have been lost with the old directory.
 	Made pact.Term
@@ -268,6 +270,9 @@ func (v View) Bars() string {
 	if v.Disk.Unread != "" {
 		return "the state of this host's disk copy can't be read: " + v.Disk.Unread
 	}
+	if v.Disk.Missing != "" {
+		return fmt.Sprintf("this host's disk copy is %s (%s; check what is mounted there)", v.Disk.State, v.Disk.Missing)
+	}
 	switch v.Disk.State {
 	case "outdated", "inconsistent":
 		return fmt.Sprintf("this host's disk copy is %s", v.Disk.State)
@@ -329,6 +334,10 @@ func (v View) runsElsewhere(p *Steps) {
 		default:
 			p.Replica = o.Party
 		}
+	}
+	if len(v.Processes) == 0 && v.Disk.Missing != "" && !Superseded(a, v.Host) {
+		p.Blocked = v.Bars()
+		return
 	}
 	// One process a guest: before the last one has ended, the next may not touch the disks.
 	p.Spawn = len(v.Processes) == 0

@@ -29,6 +29,8 @@ func (v View) suspended(p *Steps) {
 		p.Blocked = v.Host + " is shutting down; the guest is resumed when it is back"
 	case v.Disk.Unread != "":
 		p.Blocked = "the state of this host's disk copy can't be read: " + v.Disk.Unread
+	case v.Disk.Missing != "":
+		p.Blocked = v.Bars()
 	default:
 		p.Blocked = cmp.Or(v.Unfit, v.Waits)
 	}
@@ -63,6 +65,12 @@ func (v View) imageNews() []pact.Command {
 		c.Reason = "the guest's process exited before its memory was saved"
 	case !v.Image.Whole:
 		c.Reason = "the file with the saved memory is gone"
+	case v.Disk.Missing != "":
+		// The right storage may return. Only the preferred host makes way for the other, so that both never give up their images at once.
+		if a.Desired != pact.DesiredRunning || len(s.Hosts) == 1 || a.Resumer(s.Has) != v.Host {
+			return nil
+		}
+		c.Reason = v.Disk.Missing
 	case v.Disk.State == "inconsistent":
 		c.Reason = "a disk or its state file is missing or damaged"
 	default:

@@ -12,10 +12,12 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/hostfile"
@@ -67,7 +69,7 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 		}
 		party := pact.Party{Host: h.host, Incarnation: incarnation}
 		c := h.started(f)
-		p := newProcess(program, link.ProcessConfig{Guest: guest, Party: party, Spec: c.Spec, Resumes: c.Resumes}, f, log, events(guest))
+		p := newProcess(program, link.ProcessConfig{Guest: guest, Party: party, Spec: c.Spec, Resumes: c.Resumes, Journal: disks.Journal(filepath.Join(h.guests, guest))}, f, log, events(guest))
 		pid, ok := pids[f]
 		err := errEnded
 		if ok {
@@ -89,7 +91,19 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 		go p.converse(ctx)
 		found = append(found, p)
 	}
+	h.noteExits(found)
 	return found, nil
+}
+
+// noteExits records that the guests without a process have none now. One may have been killed while no daemon was watching.
+func (h home) noteExits(living []*Process) {
+	now := time.Now()
+	guests, _ := os.ReadDir(h.guests) // a new host has none
+	for _, g := range guests {
+		if !slices.ContainsFunc(living, func(p *Process) bool { return p.Guest == g.Name() }) {
+			go noteExit(filepath.Join(h.guests, g.Name()), now) // the directory may be a mount point that hangs
+		}
+	}
 }
 
 // owns says whether a living process with that configuration file is this host's. The file itself may be lost.

@@ -8,13 +8,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
+	"github.com/pollux-ha/pollux/internal/base/cbt"
 )
 
 // A guest's process is found whatever the daemon calls its run_dir now: a daemon that does not know it would tell the cluster that
@@ -76,6 +79,9 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 		}
 		if c.want && (!found[0].Suits(pact.Spec{MemoryBytes: 4096}) || found[0].Suits(pact.Spec{MemoryBytes: 8192})) {
 			t.Errorf("%s: nobody knows how much memory it has", c.name)
+		}
+		if c.want && found[0].journal == "" {
+			t.Errorf("%s: its exit would not be noted", c.name)
 		}
 		if _, err := os.Stat(file); err != nil {
 			t.Errorf("%s: the living process's file: %v", c.name, err)
@@ -188,5 +194,31 @@ func TestNamesOfProcesses(t *testing.T) {
 		if ok != !want.IsZero() || ok && (guest != want.Host || i != want.Incarnation) {
 			t.Errorf("%s: %q %x %v", base, guest, i, ok)
 		}
+	}
+}
+
+// The process was killed while no daemon ran. A later change of its disks must count as an administrator's.
+func TestAnUnseenExitIsNoted(t *testing.T) {
+	h, began := home{dir: t.TempDir(), guests: t.TempDir()}, time.Now()
+	record := disks.Changes(filepath.Join(h.guests, "g"))
+	if err := errors.Join(os.Mkdir(filepath.Dir(record), 0o700), os.WriteFile(record, make([]byte, 8192), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := adopt(t.Context(), nil, h, zap.NewNop(), nil); err != nil {
+		t.Fatal(err)
+	}
+	adopted := time.Now()
+	f, err := os.Open(record)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for cbt.LastExit(f).Before(began) {
+		if time.Sleep(time.Millisecond); time.Since(adopted) > time.Minute {
+			t.Fatal("no exit was noted")
+		}
+	}
+	if exit := cbt.LastExit(f); exit.After(adopted) {
+		t.Errorf("the exit is noted at %v, after the daemon's start at %v", exit, adopted)
 	}
 }

@@ -19,6 +19,7 @@ func (p *Process) Suits(s pact.Spec) bool {
 		slices.EqualFunc(has.Nets, s.Nets, func(a, b pact.NetSpec) bool {
 			return a.MAC == b.MAC && a.Model == b.Model && a.Place == b.Place && (a.VLAN == b.VLAN || retags)
 		}) &&
+		slices.Equal(has.DiskIDs(), s.DiskIDs()) &&
 		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool {
 			return a.Place == b.Place && a.Bus == b.Bus && a.PhysicalBlock == b.PhysicalBlock && (a.SizeBytes == b.SizeBytes || grows && a.SizeBytes < b.SizeBytes)
 		})

@@ -192,8 +192,13 @@ func (p *Process) ended(code int) {
 	// After the word: that must not wait for a file system.
 	p.tidy()
 	if p.journal != "" && code != link.ExitDiskBusy {
-		_ = cbt.NoteExit(disks.Changes(filepath.Dir(p.journal)), at) // the guest may have been deleted
+		noteExit(filepath.Dir(p.journal), at)
 	}
+}
+
+// noteExit lets the guest's next process take later changes of its disks for an administrator's.
+func noteExit(dir string, at time.Time) {
+	_ = cbt.NoteExit(disks.Changes(dir), at) // the guest may have been deleted, or may never have had a replica
 }
 
 // LastWords returns why the process has ended, as its log says it for people; "": it has not said it.

@@ -1,0 +1,234 @@
+// Package volumes runs an administrator's operations on one host's named storage: purging unowned volumes, and giving up a storage.
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/catalog"
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/host/storage"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/base/tasks"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// Call is the name under which a Request travels between members.
+const Call = "volumes"
+
+// Operation is the kind of a Request, and its name in the event log.
+type Operation string
+
+// The values of Operation.
+const (
+	Purge  Operation = "purge-storage"
+	Forget Operation = "forget-storage"
+)
+
+// Request is an operation on one storage of a host.
+type Request struct {
+	Operation Operation `json:"operation"`
+	Storage   string    `json:"storage"`
+	// Files restricts Purge to these paths or file names.
+	Files    []string `json:"files,omitempty"`
+	DryRun   bool     `json:"dry_run,omitempty"`
+	Operator string   `json:"operator,omitempty"`
+}
+
+// Detail is what the event log records about a request to a host.
+func (r Request) Detail(host string, change hostinfo.StorageChange) map[string]any {
+	return map[string]any{"host": host, "storage": r.Storage, "volumes": change.Count, "bytes": change.Bytes, "guests": change.Guests}
+}
+
+// Service runs requests on this host, and forwards those for others.
+type Service struct {
+	Config     *config.Config
+	Node       *consensus.Node
+	Storage    *storage.Watch
+	Hosts      *hosting.Hosts
+	Catalog    *catalog.Catalog
+	Peers      *peers.Client
+	Log        *operators.Log
+	Signatures *operators.Signatures
+}
+
+var call = operators.Call[Request]{Name: Call, Roles: func(Request) []access.Role { return []access.Role{access.Administrator} }}
+
+// Run runs a request on a host. The caller has logged it, unless it is a dry run.
+func (s *Service) Run(ctx context.Context, host string, r Request) (change hostinfo.StorageChange, err error) {
+	if m, exists := s.Node.Member(host); !exists || m.Role != pki.RoleHost {
+		return change, refusal.Errorf("%s is not a host of this cluster: see `pollux storage`", plain.Shell(host))
+	}
+	if host == s.Config.Name {
+		return s.runHere(ctx, r, func(hostinfo.StorageChange) error { return nil })
+	}
+	err = call.Send(ctx, s.Signatures, s.Peers.Tell, host, r, &change)
+	return change, err
+}
+
+// Answer answers Call.
+func (s *Service) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	r, giver, err := call.Receive(s.Signatures, from, body)
+	if err != nil {
+		return nil, err
+	}
+	return s.runHere(ctx, r, func(change hostinfo.StorageChange) error {
+		return s.Log.RecordFor(ctx, giver, "", string(r.Operation), r.Detail(s.Config.Name, change), true)
+	})
+}
+
+// runHere calls record before it changes anything.
+func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
+	if _, configured := s.Config.Storage[r.Storage]; !configured {
+		return hostinfo.StorageChange{}, refusal.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, plain.Shell(r.Storage))
+	}
+	return tasks.UnlessHung(ctx, func() (change hostinfo.StorageChange, err error) {
+		var apply func() error
+		switch r.Operation {
+		case Purge:
+			change, apply, err = s.planPurge(ctx, r)
+		case Forget:
+			change, apply, err = s.planForget(r)
+		default:
+			err = refusal.NoOrder(string(r.Operation))
+		}
+		if change.Host, change.Storage = s.Config.Name, r.Storage; err != nil || r.DryRun {
+			return change, err
+		}
+		if err := record(change); err != nil {
+			return change, err
+		}
+		return change, apply()
+	})
+}
+
+func (s *Service) planForget(r Request) (change hostinfo.StorageChange, apply func() error, err error) {
+	if s.Storage.Hung(r.Storage) == nil {
+		if _, err := s.Config.StorageDir(r.Storage); err == nil {
+			return change, nil, refusal.Errorf("storage %s on %s is available: move its disks with `pollux guest move-disk` instead", r.Storage, s.Config.Name)
+		}
+	}
+	change.Guests = s.Storage.Users(r.Storage)
+	return change, func() error { return s.Storage.Forget(r.Storage) }, nil
+}
+
+func (s *Service) planPurge(ctx context.Context, r Request) (change hostinfo.StorageChange, apply func() error, err error) {
+	if err := s.Storage.Hung(r.Storage); err != nil {
+		return change, nil, refusal.Errorf("%w", err)
+	}
+	found, err := s.Storage.FindUnowned(r.Storage)
+	if err == nil {
+		found, err = choose(found, r.Files)
+	}
+	if err == nil && !r.DryRun {
+		err = s.Catalog.CatchUp(ctx)
+	}
+	if err == nil {
+		err = s.checkPurge(ctx, r.Storage, found)
+	}
+	if err != nil {
+		return change, nil, refusal.Errorf("%w", err)
+	}
+	change.UnownedVolumes = storage.Describe(found)
+	for _, v := range found {
+		if !slices.Contains(change.Guests, v.Folder) {
+			change.Guests = append(change.Guests, v.Folder)
+		}
+	}
+	return change, func() (err error) {
+		for _, v := range found {
+			err = errors.Join(err, v.Purge())
+		}
+		if _, failed := s.Storage.FindUnowned(r.Storage); err != nil || failed != nil { // which updates the listing
+			return refusal.Errorf("not all volumes were deleted: %w", errors.Join(err, failed))
+		}
+		return nil
+	}, nil
+}
+
+// choose returns the volumes that files name, or all if there are no files.
+func choose(all []volume.Volume, files []string) (chosen []volume.Volume, err error) {
+	if len(files) == 0 {
+		return all, nil
+	}
+	byName := map[string]volume.Volume{}
+	for _, v := range all {
+		byName[v.Name], byName[v.Path()] = v, v
+	}
+	for _, file := range files {
+		v, exists := byName[file]
+		if !exists {
+			return nil, fmt.Errorf("%s is not an unowned volume of this storage: see `pollux storage --unowned`", plain.Shell(file))
+		}
+		if !slices.Contains(chosen, v) {
+			chosen = append(chosen, v)
+		}
+	}
+	return chosen, nil
+}
+
+// checkPurge returns an error if a volume may belong to another host, is under a hold or lock, or may be the last copy of a disk.
+func (s *Service) checkPurge(ctx context.Context, name string, found []volume.Volume) error {
+	all := s.Hosts.Storage(ctx)
+	checked := map[[2]string]bool{}
+	for _, v := range found {
+		if err := s.checkOwner(name, v, all); err != nil {
+			return err
+		}
+		if folder := [2]string{v.Area, v.Folder}; !checked[folder] {
+			checked[folder] = true
+			if err := s.Catalog.CheckPurge(v.Folder, v.Area == volume.Snapshots); err != nil {
+				return err
+			}
+		}
+		if a, exists := s.Node.Guest(v.Folder); exists && s.mayBeLastCopy(v, a, all) {
+			return fmt.Errorf("%s may be the last copy of a disk of guest %s, which is not running: start or delete the guest first, or name the other volumes",
+				plain.Text(v.Path()), a.Guest)
+		}
+	}
+	return nil
+}
+
+// checkOwner returns an error if another host may use a volume. Hosts could share a directory before storage had an ID.
+func (s *Service) checkOwner(name string, v volume.Volume, all []hostinfo.Storage) error {
+	self := s.Config.Name
+	if v.Owner().Host == self {
+		return nil
+	}
+	here := slices.IndexFunc(all, func(o hostinfo.Storage) bool { return o.Host == self && o.Name == name })
+	for _, there := range all {
+		switch {
+		case there.Host == self:
+		case there.ID != "" && here >= 0 && there.ID == all[here].ID:
+			return fmt.Errorf("host %s has the same directory as its storage %s, and may own %s: give that host a separate one first", there.Host, there.Name, plain.Text(v.Path()))
+		case there.Problem != "" && there.ID == "" && !there.Forgotten:
+			return fmt.Errorf("host %s may share this directory and own %s, but can't report its storage %s: bring it back first, or remove it", there.Host, plain.Text(v.Path()), there.Name)
+		}
+	}
+	return nil
+}
+
+// mayBeLastCopy reports whether a volume is of one of a guest's disks, while the guest is not known to have that disk elsewhere.
+func (s *Service) mayBeLastCopy(v volume.Volume, a pact.Assignment, all []hostinfo.Storage) bool {
+	if v.Area != volume.Guests || !slices.Contains(disks.Paths("", a.Spec), v.OriginalName()) {
+		return false
+	}
+	if a.Runs() && !a.IsGone(a.Primary) { // which also holds for a solo guest whose host is dead
+		return !slices.ContainsFunc(all, func(there hostinfo.Storage) bool { return there.Host == a.Primary.Host && there.Problem == "" })
+	}
+	d := disks.Read(s.Config, a)
+	return d.State != "current" || plan.View{Host: s.Config.Name, Guest: a, Disk: d}.Bars() != ""
+}

@@ -1,0 +1,77 @@
+package disks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// deletedDir has the disks of deleted guests.
+func deletedDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "deleted") }
+
+// Deleted finds the disks that the last deleted guest of a name has left on this host: their files, by the disks' Names.
+func Deleted(cfg *config.Config, guest string) map[string]string {
+	var last uint64
+	files := map[string]string{}
+	all, _ := filepath.Glob(filepath.Join(deletedDir(cfg), guest+"-*", "*.raw"))
+	for _, path := range all {
+		number, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(filepath.Dir(path)), guest+"-"), ".")
+		created, err := strconv.ParseUint(number, 10, 64)
+		if err != nil || created < last { // err: it is of a guest whose name begins like this one's
+			continue
+		}
+		if created > last {
+			clear(files)
+		}
+		last, files[strings.TrimSuffix(filepath.Base(path), ".raw")] = created, path
+	}
+	return files
+}
+
+// SetAside moves a deleted guest's disks to a place where nothing uses them, until an operator removes them. Those of a trial are deleted.
+func SetAside(cfg *config.Config, guest string, created uint64) error {
+	dir := cfg.GuestDir(guest)
+	_ = DiscardAhead(dir) // what that leaves is put aside with the rest
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, trialFile)); err == nil {
+		if err := volume.RemoveAll(dir); err != nil {
+			return fmt.Errorf("remove the disks of the test guest %s: %w", guest, err)
+		}
+		return nil
+	}
+	if err := RemoveMemory(dir, ^pact.Term(0)); err != nil {
+		return fmt.Errorf("remove the saved memory of the deleted guest %s: %w", guest, err)
+	}
+	aside := deletedDir(cfg)
+	if err := durable.MkdirAll(aside, 0o700); err != nil {
+		return err
+	}
+	to, err := durable.Unused(func(n int) string {
+		name := fmt.Sprintf("%s-%d", guest, created)
+		if n > 1 {
+			name += fmt.Sprintf(".%d", n-1)
+		}
+		return filepath.Join(aside, name)
+	})
+	if err == nil {
+		err = durable.Rename(dir, to)
+	}
+	if err != nil {
+		return fmt.Errorf("move the disks of the deleted guest %s to %s: %w", guest, aside, err)
+	}
+	// After an error the volumes stay where they are, and the links still lead to them.
+	_ = CleanMoves(to)
+	_ = volume.SetAside(to, filepath.Base(to))
+	return nil
+}

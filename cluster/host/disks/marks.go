@@ -1,0 +1,189 @@
+package disks
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
+	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/internal/base/blockdev"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+)
+
+// markSuffix is in the names of marks (replica/mark), and in those of files that a crash has left in the midst of writing one.
+const markSuffix = ".mark"
+
+// IsMark says whether a file of that name is the mark of a disk. The guest's process writes marks.
+func IsMark(name string) bool { return strings.Contains(name, markSuffix) }
+
+// Read reads the marks beside this host's copy of a guest's disks. A mark (replica/mark) is a JSON file; one that can't be understood forbids
+// to use the disk.
+func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
+	dir := cfg.GuestDir(a.Guest)
+	created, err := Created(dir)
+	made, madeErr := readNumber(dir, madeFile)
+	switch err := errors.Join(err, madeErr); {
+	case err != nil:
+		return plan.Disk{Unread: err.Error()}
+	case created != a.Created && created != 0:
+		return plan.Disk{} // an earlier guest of this name; Prepare moves it away
+	}
+	// Whoever has had a process here has had a directory (Prepare).
+	lost := created == 0
+	rank := map[string]int{"": 0, "current": 1, "outdated": 2, "inconsistent": 3}
+	var worst plan.Disk
+	added, missing := ^pact.Term(0), false // of disks that were added later, and have no copy here
+	first := true
+	var absent string // plan.Disk.Missing
+	var own []string  // the guest's writable disks, without the firmware's
+	for i, d := range a.Spec.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		path := Path(dir, a.Spec, i)
+		if d.Since > 0 && !hasCopy(path, d) {
+			_, err := os.Stat(path)
+			added, missing = min(added, d.Since), missing || errors.Is(err, fs.ErrNotExist)
+			continue
+		}
+		v := readMark(path)
+		if v.Unread != "" {
+			return v
+		}
+		if _, is := a.Spec.DiskNumber(i); is {
+			own = append(own, path)
+		}
+		lost, absent = lost || v.Lost, cmp.Or(absent, v.Missing)
+		if first || rank[v.State] > rank[worst.State] {
+			v.Term = min(v.Term, orMax(first, worst.Term))
+			worst = v
+		} else {
+			worst.Term = min(worst.Term, v.Term)
+		}
+		first = false
+	}
+	if worst.Term > added {
+		// The guest was about to run here with that disk, or has run with it. Then a missing file is a loss.
+		worst.Term, lost = added, lost || missing
+	}
+	worst.Lost, worst.Made, worst.Missing = lost, pact.Term(made), absent
+	if absent != "" && !volume.Together(own) {
+		worst.State = "inconsistent" // the disks are from different points in time
+	}
+	if worst.State == "inconsistent" && !lost {
+		worst.Previous = previous(dir, a.Spec)
+	}
+	worst.Modified = a.CleanStop.Term != 0 && worst.Term == a.CleanStop.Term && modified(dir, a.Spec)
+	return worst
+}
+
+// modified reports that a disk file is newer than its mark. Block devices have no such time, and opening the firmware's disk changes it.
+func modified(dir string, s pact.Spec) bool {
+	for number := range s.Disks {
+		disk, err := os.Stat(ownPath(dir, s.DiskID(number)))
+		mark, markErr := os.Stat(ownPath(dir, s.DiskID(number)) + markSuffix)
+		if err == nil && markErr == nil && disk.Mode().IsRegular() && disk.ModTime().After(mark.ModTime()) {
+			return true
+		}
+	}
+	return false
+}
+
+func orMax(none bool, t pact.Term) pact.Term {
+	if none {
+		return ^pact.Term(0)
+	}
+	return t
+}
+
+// written is what this package needs of a mark (replica/mark.Mark).
+type written struct {
+	Format   int       `json:"format"`
+	Guest    string    `json:"guest"`
+	State    string    `json:"state"`
+	Term     pact.Term `json:"term"`
+	Since    pact.Term `json:"since"`
+	Device   string    `json:"device"`
+	Plug     uint32    `json:"plug,omitempty"`
+	Undo     uint64    `json:"undo,omitempty"`
+	Replaced bool      `json:"replaced,omitempty"`
+}
+
+// errDamaged says that a mark can't be understood.
+var errDamaged = errors.New("the disk's state file is damaged")
+
+// parseMark reads the mark of a disk; fs.ErrNotExist: there is none.
+func parseMark(disk string) (m written, err error) {
+	b, _, err := hostfile.ReadSmall(disk + markSuffix)
+	if errors.Is(err, hostfile.ErrNoFile) {
+		return m, errDamaged
+	}
+	if err != nil {
+		return m, err
+	}
+	if json.Unmarshal(b, &m) != nil || m.Format != 1 || m.State != "current" && m.State != "outdated" && m.State != "inconsistent" {
+		return written{}, errDamaged
+	}
+	return m, nil
+}
+
+func readMark(disk string) plan.Disk {
+	forbidden := plan.Disk{State: "inconsistent", Lost: true}
+	m, err := parseMark(disk)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return plan.Disk{}
+	case errors.Is(err, errDamaged):
+		return forbidden
+	case err != nil:
+		return plan.Disk{Unread: err.Error()}
+	}
+	device, err := findDevice(disk)
+	if err == nil {
+		err = blockdev.Same(disk, m.Device, device)
+	}
+	if err != nil {
+		return plan.Disk{Unread: err.Error()}
+	}
+	if _, err := os.Stat(disk); errors.Is(err, fs.ErrNotExist) || vacant(disk) {
+		if _, owns := volume.Of(disk); owns {
+			forbidden.Missing = cmp.Or(volume.Available(disk), fmt.Errorf("the file that %s points to is missing", disk)).Error()
+		}
+		return forbidden // the mark speaks of a file that is gone
+	} else if err != nil {
+		return plan.Disk{Unread: err.Error()}
+	}
+	d := plan.Disk{State: m.State, Term: m.Term}
+	if err := volume.Verify(disk); errors.Is(err, volume.ErrMismatch) {
+		d.Missing = err.Error()
+	} else if err != nil {
+		return plan.Disk{Unread: err.Error()}
+	}
+	if d.Missing != "" || m.Replaced { // the marker is that of another file
+		if d.Term, d.Lost = 0, true; d.State == "current" {
+			d.State = "outdated"
+		}
+	}
+	return d
+}
+
+// writeMark replaces the mark of a disk that no process has open.
+func writeMark(disk string, m written) error {
+	m.Format = 1
+	b, err := json.Marshal(m)
+	if err == nil {
+		err = durable.Rewrite(disk+markSuffix, append(b, '\n'), 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("write the state file of %s: %w", disk, err)
+	}
+	return nil
+}

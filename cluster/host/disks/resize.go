@@ -1,0 +1,40 @@
+package disks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// resize extends a disk file that no guest has used to the size in its spec. It returns an error if a file is larger, or was truncated.
+// The data plane extends the others, because it has to keep their checksums and the record of changes valid.
+func resize(path string, number int, d pact.DiskSpec) error {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("inspect disk %d: %w", number, err)
+	}
+	switch have, want := uint64(info.Size()), d.SizeBytes; {
+	case have > want:
+		return fmt.Errorf("%s has %d bytes, but the guest's disk %d needs %d: put a file of that size there", path, have, number, want)
+	case cutOff(path, d, have):
+		return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated; restore it", path, have, number, want)
+	case have < want && readMark(path).State == "":
+		// An image that an operator has put there for the first start, or a file that was just being made.
+		if err := os.Truncate(path, int64(want)); err != nil {
+			return fmt.Errorf("grow disk %d to its size: %w", number, err)
+		}
+	}
+	return nil
+}
+
+// cutOff says whether a disk's file of a size has lost its end.
+func cutOff(path string, d pact.DiskSpec, have uint64) bool {
+	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
+}

@@ -1,0 +1,10 @@
+package plan
+
+import "github.com/pollux-ha/pollux/cluster/pact"
+
+// Superseded reports whether a guest has continued on another host without this host's disk copy. Until then a copy that can't be found may be
+// the best one that is left, and its records must be kept for its return.
+func Superseded(a pact.Assignment, host string) bool {
+	replica := a.Mode == pact.Protected && a.Replica.Host == host
+	return a.Runs() && a.Primary.Host != host && !a.IsGone(a.Primary) && !replica && a.CurrentDisk.Host != host
+}

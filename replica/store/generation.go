@@ -1,0 +1,153 @@
+package store
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/replica/mark"
+)
+
+// The generation of a linked disk file advances with every mark and base, when the disk is closed, and regularly while it is written to.
+// A rollback of its storage therefore goes unnoticed only if it returns to the last interval before a crash.
+const (
+	// The interval is generationCostRatio times as long as the last advance took, within these limits.
+	minGenerationInterval, maxGenerationInterval = time.Second, 10 * time.Second
+	generationCostRatio                          = 100
+)
+
+// generation is a disk's volume.Generation. Its zero value does nothing.
+type generation struct {
+	file *volume.Generation
+	// dirty means that the disk has been written to or flushed since the last advance began.
+	dirty atomic.Bool
+}
+
+func (g *generation) touch() {
+	if !g.dirty.Load() { // much cheaper than a store
+		g.dirty.Store(true)
+	}
+}
+
+// advance is retried by advanceRegularly after an error.
+func (g *generation) advance() error {
+	if g.file == nil {
+		return nil
+	}
+	g.dirty.Store(false)
+	err := g.file.Advance(time.Time{})
+	if err != nil {
+		g.touch()
+	}
+	return err
+}
+
+// openGenerations runs before anything uses the records about the disks. It returns the disks that don't show their recorded generation, and
+// marks these as replaced.
+func (s *Store) openGenerations() (replaced []*Disk, err error) {
+	var own []string // the guest's writable disks, without the firmware's
+	for _, d := range s.all() {
+		if d.ReadOnly {
+			continue
+		}
+		switch err := volume.Verify(d.Name()); {
+		case errors.Is(err, volume.ErrMismatch):
+			replaced = append(replaced, d)
+		case err != nil:
+			return nil, err
+		}
+		if !d.whole {
+			own = append(own, d.Name())
+		}
+	}
+	for i, d := range s.all() {
+		if slices.Contains(replaced, d) {
+			if err := replace(d, &s.marks[i], !volume.Together(own)); err != nil {
+				return nil, err
+			}
+		}
+		files, err := volume.OpenGeneration(d.Name())
+		if err == nil {
+			d.generation.file, err = volume.NewGeneration(files)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return replaced, nil
+}
+
+// replace durably withdraws what a disk's mark says about another file. mixed says that the guest's disks are from different times.
+func replace(d *Disk, m *mark.Mark, mixed bool) error {
+	if m.State == mark.None {
+		return nil
+	}
+	if m.Replaced, m.Undo = true, 0; mixed {
+		m.State = mark.Inconsistent
+	} else if m.State == mark.Current {
+		m.State = mark.Outdated
+	}
+	return mark.Write(d.Name(), *m)
+}
+
+// dropTracking deletes the block checksums of replaced disks.
+func dropTracking(replaced []*Disk) (err error) {
+	for _, d := range replaced {
+		err = errors.Join(err, os.RemoveAll(d.Name()+cbt.Suffix), durable.SyncDir(filepath.Dir(d.Name())))
+	}
+	return err
+}
+
+// restamp accepts replaced files as this host's copy. It comes last in Open: until then, a crash leaves the mismatch to be found again.
+func restamp(replaced []*Disk) error {
+	for _, d := range replaced {
+		if err := d.generation.file.Reset(d.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advanceGenerations precedes a new base, which must not be committed after an error.
+func (s *Store) advanceGenerations() (err error) {
+	for _, d := range s.all() {
+		err = errors.Join(err, d.generation.advance())
+	}
+	return err
+}
+
+// advanceRegularly runs until the worker stops. It is not under the Watch, which would end a solo guest whose disk is slow.
+func (s *Store) advanceRegularly() {
+	for t := time.NewTimer(minGenerationInterval); ; {
+		select {
+		case <-s.w.stopped:
+			return
+		case <-t.C:
+		}
+		began := time.Now()
+		for _, d := range s.all() {
+			if d.generation.dirty.Load() {
+				_ = d.generation.advance() // it stays dirty
+			}
+		}
+		t.Reset(min(max(generationCostRatio*time.Since(began), minGenerationInterval), maxGenerationInterval))
+	}
+}
+
+// closeGenerations begins the generation that disks keep until they are opened again. After an error the last one stays valid.
+func (s *Store) closeGenerations() {
+	for _, d := range s.all() {
+		if d.generation.file == nil || d.file.Sync() != nil { // unlike Disk.Sync with the file's times
+			continue
+		}
+		if info, err := d.file.Stat(); err == nil {
+			_ = d.generation.file.Advance(info.ModTime())
+		}
+	}
+}
