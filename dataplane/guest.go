@@ -80,7 +80,7 @@ func diskConfig(number int, d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
 
 func netConfig(n pact.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
 	mac, err := net.ParseMAC(n.MAC)
-	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.VLAN),
+	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.Filter()),
 		E1000: n.Model == pact.NICE1000, SlotNumber: uint32(n.SlotNumber)}, err
 }
 

@@ -40,7 +40,7 @@ func (p *process) follows() []string {
 	if p.store.Growable() {
 		all = append(all, link.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs, link.OrderDiagnose, link.EmulatesDevices)
+	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs, link.DropsTags, link.OrderDiagnose, link.EmulatesDevices)
 }
 
 // take handles a message of the daemon's.

@@ -3,12 +3,16 @@ package dataplane
 import (
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/vmm/netio"
 )
+
+// Filters pass unconverted between the spec and the machine, so this compiles only if both agree.
+var _ = [1]struct{}{}[pact.UntaggedOnly-netio.UntaggedOnly]
 
 // setVLANs follows link.OrderVLANs.
 func (p *process) setVLANs(ids []int) {
 	for i := range p.machine.NICs() {
-		if id := link.VLANOf(ids, i); pact.CheckVLAN(id) == nil {
+		if id := link.VLANOf(ids, i); id == pact.UntaggedOnly || pact.CheckVLAN(id) == nil {
 			p.machine.SetVLAN(i, uint16(id))
 		}
 	}

@@ -174,7 +174,7 @@ type NetConfig struct {
 	SlotNumber uint32
 	// SwitchControl lets frames pass that switches act upon, spanning tree's for example.
 	SwitchControl bool
-	VLAN          uint16 // of which the NIC is an access port; 0: frames pass unchanged
+	VLAN          uint16 // of which the NIC is an access port, or netio.UntaggedOnly; 0: frames pass unchanged
 }
 
 // MemoryFault is a page of guest RAM that the hardware can't read any more.

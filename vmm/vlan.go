@@ -2,7 +2,7 @@ package vmm
 
 import "net/netip"
 
-// SetVLAN puts a NIC into a VLAN; with 0 its frames pass unchanged. It may be called at any time from any goroutine.
+// SetVLAN puts a NIC into a VLAN; see netio.Port.SetVLAN. It may be called at any time from any goroutine.
 func (m *Machine) SetVLAN(nic int, id uint16) {
 	if n, ok := m.devices.nets.at(nic); ok {
 		n.SetVLAN(id)

@@ -32,6 +32,9 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			return with, nil, refusal.At(pact.DiskField(i, "bus"), fmt.Errorf("%w: disk %d: %w", refusal.ErrRefused, i, err))
 		}
 	}
+	if err := r.checkUntagged(h.AddCards, h.Cards); err != nil {
+		return with, nil, err
+	}
 	if err := r.p.Node.CheckCommand(pact.Command{Hardware: h}); err != nil {
 		return with, nil, err
 	}
@@ -58,7 +61,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			return with, nil, err
 		}
 	}
-	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n pact.NetSpec) bool { return n.VLAN != 0 }) {
+	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n pact.NetSpec) bool { return !n.IsTrunk() }) {
 		tagged := a
 		tagged.Spec = pact.Spec{Hosts: a.Spec.Hosts, Nets: h.AddCards}
 		if err := r.p.Hosts.CheckWarm(ctx, tagged); err != nil { // an old process would plug the NIC in without its VLAN
@@ -148,7 +151,7 @@ func more(before, s pact.Spec) pact.Spec {
 		}
 	}
 	for i, n := range s.Nets {
-		if i >= len(before.Nets) || n.Network() != before.Nets[i].Network() || n.MAC != before.Nets[i].MAC {
+		if i >= len(before.Nets) || n.Network() != before.Nets[i].Network() || n.Untagged != before.Nets[i].Untagged || n.MAC != before.Nets[i].MAC {
 			m.Nets = s.Nets
 		}
 	}

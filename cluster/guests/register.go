@@ -43,7 +43,21 @@ func (r *Register) CheckCreate(name string, spec pact.Spec) error {
 	if err := checkAddresses(name, spec.Nets, r.p.Node.Guests()); err != nil {
 		return err
 	}
+	if err := r.checkUntagged(spec.Nets, nil); err != nil {
+		return err
+	}
 	return refusal.At("start_after", r.CheckStartAfter(name, spec.StartAfter))
+}
+
+// checkUntagged refuses untagged NICs until level 6, because older hosts would make them trunks.
+func (r *Register) checkUntagged(nics []pact.NetSpec, changes []pact.CardChange) error {
+	if !slices.ContainsFunc(nics, func(n pact.NetSpec) bool { return n.Untagged }) && !slices.ContainsFunc(changes, func(c pact.CardChange) bool { return c.Untagged }) {
+		return nil
+	}
+	if err := r.p.Node.CheckLevel(6); err != nil {
+		return fmt.Errorf("%w. Until then a NIC cannot be limited to untagged frames: give it a VLAN ID, or the VLAN %q to pass all frames", err, pact.TrunkVLAN)
+	}
+	return nil
 }
 
 // hosts are the names of all hosts.

@@ -80,7 +80,7 @@ type Status struct {
 
 	// SwitchFrames are those that the guest's network cards have dropped, of cards that did within the last minutes.
 	SwitchFrames []SwitchFrames `json:"switch_frames,omitempty"`
-	// VLANs are those that the process applies, by NIC; nil: no NIC has one.
+	// VLANs are those that the process applies, by NIC; nil: all are trunks.
 	VLANs []int `json:"vlans,omitempty"`
 	// Addresses are the source addresses of the guest's traffic; only of a primary.
 	Addresses []Address `json:"addresses,omitempty"`

@@ -9,7 +9,10 @@ import (
 // so that a NIC that changes both is never on the old bridge with the new VLAN, or the other way round.
 const OrderVLANs = "vlans"
 
-// VLANOf returns a NIC's entry in Order.VLANs or Status.VLANs. A missing one means no VLAN.
+// DropsTags is in Hello.Follows if the process knows pact.UntaggedOnly.
+const DropsTags = "untagged"
+
+// VLANOf returns a NIC's entry in Order.VLANs or Status.VLANs, which is its pact.NetSpec.Filter.
 func VLANOf(ids []int, nic int) int {
 	if nic < len(ids) {
 		return ids[nic]

@@ -12,7 +12,7 @@ import (
 
 // retag moves NICs into their guests' new VLANs. A tap leaves its bridge before the process gets the order, and stays off it until the process
 // reports the new VLAN. Until then the NIC is returned as disconnected, so the network watch reconnects and announces it afterwards. A process
-// of an earlier version never reports a VLAN, and its NIC stays disconnected rather than untagged.
+// of an earlier version never reports a filter that it lacks, so its NIC stays disconnected.
 func (l *Monitor) retag(guests []pact.Assignment) []pact.Assignment {
 	for _, p := range l.p.Keepers.Processes() {
 		i := slices.IndexFunc(guests, func(a pact.Assignment) bool { return a.Guest == p.Guest })
@@ -23,7 +23,7 @@ func (l *Monitor) retag(guests []pact.Assignment) []pact.Assignment {
 		spec := &guests[i].Spec
 		stale, safe := false, true
 		for nic, n := range spec.Nets {
-			if link.VLANOf(status.VLANs, nic) == n.VLAN {
+			if link.VLANOf(status.VLANs, nic) == n.Filter() {
 				continue
 			}
 			spec.Nets = slices.Clone(spec.Nets) // they belong to the replicated state

@@ -52,8 +52,10 @@ type CardChange struct {
 	Card   int    `json:"card"`
 	Bridge string `json:"bridge,omitempty"` // to which it moves
 	Cable  Cable  `json:"cable,omitempty"`
-	// VLAN is the card's new VLAN; 0 removes it.
+	// VLAN is the card's new VLAN; 0 removes it. In a request it can also be Trunk.
 	VLAN *int `json:"vlan,omitempty" level:"4"`
+	// Untagged is the NetSpec's, and applies only together with VLAN.
+	Untagged bool `json:"untagged,omitempty" level:"6"`
 }
 
 // Cable says whether a network card has one.
@@ -169,7 +171,7 @@ func (s *Spec) changeCards(changes []CardChange) (refused string) {
 			if err := CheckVLAN(*c.VLAN); err != nil {
 				return fmt.Sprintf("NIC %d: %v", c.Card, err)
 			}
-			n.VLAN = *c.VLAN
+			n.VLAN, n.Untagged = *c.VLAN, c.Untagged
 		}
 		switch c.Cable {
 		case Plugged, Pulled:
@@ -215,7 +217,7 @@ func (s Spec) has(h Hardware) bool {
 	}
 	for _, c := range h.Cards {
 		if c.Card < 0 || c.Card >= len(s.Nets) || c.Bridge != "" && c.Bridge != s.Nets[c.Card].Bridge || c.Cable != "" && (c.Cable == Pulled) != s.Nets[c.Card].Pulled ||
-			c.VLAN != nil && *c.VLAN != s.Nets[c.Card].VLAN {
+			c.VLAN != nil && (*c.VLAN != s.Nets[c.Card].VLAN || c.Untagged != s.Nets[c.Card].Untagged) {
 			return false
 		}
 	}

@@ -253,8 +253,10 @@ type NetSpec struct {
 	SwitchControl bool `json:"switch_control,omitempty" level:"2"`
 	// Pulled says that the card has no cable.
 	Pulled bool `json:"pulled,omitempty" level:"3"`
-	// VLAN makes the card an access port of that VLAN. 0: frames pass unchanged.
+	// VLAN makes the card an access port of that VLAN. In a request it can also be Trunk: see SetVLAN.
 	VLAN int `json:"vlan,omitempty" level:"4"`
+	// Untagged limits a NIC without a VLAN to untagged frames. With neither it is a trunk, and frames pass unchanged.
+	Untagged bool `json:"untagged,omitempty" level:"6"`
 	// Model is the kind of NIC. Queues and USO have no effect on NICE1000.
 	Model NICModel `json:"model,omitempty" level:"5"`
 	// SlotNumber is what ACPI calls the NIC's slot, so that systemd names it ens192, say. 0: nothing.

@@ -102,7 +102,7 @@ func (s Spec) machine() Spec {
 	}
 	s.BootDisk, s.NextDiskID, s.FirmwareShifted = nil, 0, nil
 	for i := range s.Nets {
-		s.Nets[i].Model = s.Nets[i].Model.Short()
+		s.Nets[i].Model, s.Nets[i].Untagged = s.Nets[i].Model.Short(), false
 		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug, s.Nets[i].VLAN = "", false, false, 0, 0
 	}
 	return s

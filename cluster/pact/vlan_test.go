@@ -1,6 +1,9 @@
 package pact
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestMoveTo(t *testing.T) {
 	for network, want := range map[string]string{
@@ -34,6 +37,42 @@ func TestVLANChangesAtOnce(t *testing.T) {
 		}
 		if refused == "" && (with.Spec.Nets[0].Network() != c.want || !with.Waiting.IsZero() || !with.Spec.has(h) || a.Spec.has(h) || with.Spec.Unlike(a.Spec) != nil) {
 			t.Errorf("%q: %+v", c.want, with)
+		}
+	}
+}
+
+func TestOnlyRequestsForATrunkMakeOne(t *testing.T) {
+	asked := Spec{Nets: []NetSpec{{}, {VLAN: 20, Untagged: true}, {VLAN: Trunk, Untagged: true}}}
+	want := []int{UntaggedOnly, 20, 0}
+	if got := asked.StoredVLANs().VLANs(); !slices.Equal(got, want) {
+		t.Errorf("a new guest has the filters %v", got)
+	}
+	if got := (Spec{Nets: Hardware{AddCards: asked.Nets}.StoredVLANs().AddCards}).VLANs(); !slices.Equal(got, want) {
+		t.Errorf("added NICs have the filters %v", got)
+	}
+	for i, n := range asked.Nets {
+		for _, before := range []NetSpec{{}, {Untagged: true}, {VLAN: 7}} {
+			s := Spec{Nets: []NetSpec{before}}
+			s.changeCards(Hardware{Cards: []CardChange{{VLAN: &n.VLAN}, {Bridge: "dmz", Untagged: true}}}.StoredVLANs().Cards)
+			if got := s.Nets[0].Filter(); got != want[i] {
+				t.Errorf("%+v with VLAN %d has the filter %d", before, n.VLAN, got)
+			}
+		}
+	}
+}
+
+// A NIC of 0.5.0 stays a trunk in a restore or site failover, and no other becomes one unless that is asked for.
+func TestMappingKeepsTrunks(t *testing.T) {
+	for _, c := range []struct {
+		nic     NetSpec
+		network string
+		want    int
+	}{
+		{NetSpec{}, "br0", 0}, {NetSpec{}, "br0/none", UntaggedOnly}, {NetSpec{VLAN: 7}, "br7", UntaggedOnly},
+		{NetSpec{Untagged: true}, "br0", UntaggedOnly}, {NetSpec{Untagged: true}, "br0/trunk", 0}, {NetSpec{Untagged: true}, "br0/9", 9},
+	} {
+		if n := c.nic; n.MoveToMapped(c.network) != nil || n.Filter() != c.want {
+			t.Errorf("%+v mapped to %s: %+v", c.nic, c.network, n)
 		}
 	}
 }

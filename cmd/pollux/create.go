@@ -49,7 +49,7 @@ Options of --disk, separated by commas:
 Options of --net, separated by commas:
 
   [bridge=]NAME   bridge or network to connect to
-  vlan=ID         VLAN, 1 to 4094: the host tags the guest's traffic and drops that of other VLANs
+  vlan=ID         VLAN, 1 to 4094: the host tags the guest's traffic and drops that of other VLANs. Default: untagged frames only. vlan=trunk passes all frames, for a guest that tags them itself
   model=e1000     an Intel 82574L instead of virtio, for systems without virtio drivers
   slot-number=N   ACPI slot number, 32 to 16383: systemd names the interface ensN, as under VMware
   mac=MAC         MAC address (default: generated)
@@ -294,8 +294,12 @@ func parseNet(s string) (pact.NetSpec, error) {
 	if err != nil {
 		return n, err
 	}
-	if err := n.MoveTo(n.Bridge); err != nil { // BRIDGE/VLAN, as the status shows it
+	bridge, vlan, err := pact.ParseNetwork(n.Bridge) // BRIDGE/VLAN, as the status shows it
+	if err != nil {
 		return n, err
+	}
+	if n.Bridge = bridge; vlan != nil {
+		n.VLAN = *vlan
 	}
 	if vlan, given := o["vlan"]; given {
 		if n.VLAN, err = pact.ParseVLAN(vlan); err != nil {

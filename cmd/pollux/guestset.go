@@ -85,7 +85,7 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&h.models, "net-model", nil, "change a NIC's model: NUMBER=virtio or NUMBER=e1000; repeatable")
 	f.StringArrayVar(&h.macs, "mac", nil, "change a NIC's MAC address: NUMBER=ADDRESS; repeatable")
 	f.StringArrayVar(&h.bridges, "bridge", nil, "move a NIC to another bridge, keeping its address and VLAN: NUMBER=BRIDGE; repeatable")
-	f.StringArrayVar(&h.vlans, "vlan", nil, "move a NIC to another VLAN: NUMBER=ID or NUMBER=none; repeatable")
+	f.StringArrayVar(&h.vlans, "vlan", nil, "move a NIC to another VLAN: NUMBER=ID, NUMBER=none (untagged) or NUMBER=trunk; repeatable")
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
 	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
 	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")

@@ -248,7 +248,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 	if asked.Hosts = m.spec.Hosts; len(asked.Hosts) == 0 {
 		asked.Hosts = []string{"a"} // any: what is looked at is the rest
 	}
-	if err := errors.Join(names.Guest(name), asked.Validate()); err != nil {
+	if err := errors.Join(names.Guest(name), asked.StoredVLANs().Validate()); err != nil {
 		return nil, usagef("%w", err)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "No daemon is responding: host compatibility and name or address conflicts are checked only during the actual import.")

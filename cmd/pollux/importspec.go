@@ -64,7 +64,7 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 		if nic.SlotNumber != 0 {
 			n.Device = cardName(i, nic)
 		}
-		o.bridges[strconv.Itoa(i)], o.macs[strconv.Itoa(i)] = fmt.Sprintf("%s/%d", nic.Bridge, nic.VLAN), nic.MAC
+		o.bridges[strconv.Itoa(i)], o.macs[strconv.Itoa(i)] = nic.Bridge+"/"+pact.FormatVLAN(nic.VLAN), nic.MAC
 		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(pact.NICVirtio))
 	}
 	m, err := o.plan(ctx, d, archive)

@@ -14,6 +14,8 @@ func describeNIC(number int, n pact.NetSpec, addresses []string) string {
 	text := fmt.Sprintf("NIC %d: %s on %s", number, n.MAC, n.Bridge)
 	if n.VLAN != 0 {
 		text += fmt.Sprintf(", VLAN %d", n.VLAN)
+	} else if n.IsTrunk() {
+		text += ", trunk (all VLANs)"
 	}
 	if n.Model.Short() != "" {
 		text += ", " + string(n.Model)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/internal/tools/trial/history"
@@ -163,4 +164,31 @@ func TestVLAN(t *testing.T) {
 	if got := s.ask("GET", "key").Text; got != "tagged" {
 		t.Errorf("an untagged client reads %q", got)
 	}
+}
+
+// Both processes limit a created or hot-plugged NIC to untagged frames, unless it is a trunk.
+func TestNewNICsAreUntagged(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	stage := newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second})
+	s := &sleeper{t: t, stage: stage, name: demo.GuestName}
+	applied := func(filters ...int) {
+		t.Helper()
+		s.await("both processes applied the filters", func(g *console.Guest) bool {
+			return g.State == "protected" && !slices.ContainsFunc(g.Processes, func(p console.Process) bool {
+				return p.Status == nil || !slices.Equal(p.Status.VLANs, filters)
+			})
+		})
+	}
+	s.must("", "create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "128M", "--cpus", "1", "--disk", "size=16M",
+		"--net", "lan", "--net", "lan/trunk", "--cmdline", "ip=10.77.0.10/24", "--start")
+	applied(pact.UntaggedOnly, 0)
+	s.must("on lan, trunk (all VLANs)", "status")
+	s.must("", "set", "--add-net", "lan")
+	applied(pact.UntaggedOnly, 0, pact.UntaggedOnly)
+	s.must("", "set", "--vlan", "1=none", "--vlan", "2=trunk")
+	applied(pact.UntaggedOnly, pact.UntaggedOnly, 0)
+	s.conn = connect(t, stage)
+	s.learn("untagged")
 }

@@ -59,7 +59,7 @@ type Config struct {
 	USO bool
 	// SwitchControl lets the guest speak to switches as one of them: its spanning-tree frames and the like are not dropped.
 	SwitchControl bool
-	// VLAN makes the NIC an access port; 0: frames pass unchanged.
+	// VLAN makes the NIC an access port, and can be UntaggedOnly; 0: frames pass unchanged.
 	VLAN uint16
 }
 

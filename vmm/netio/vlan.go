@@ -16,9 +16,17 @@ const (
 	vlanIDMask  = 0x0fff
 )
 
+// UntaggedOnly in place of a VLAN makes the NIC an access port of the untagged network, whose ID on the wire is 0.
+const UntaggedOnly = vlanIDMask + 1
+
 // isTag reports whether an EtherType begins a VLAN tag: 802.1Q, 802.1ad, or one of the older types for stacked tags.
 func isTag(ether uint16) bool {
 	return ether == etherVLAN || ether == 0x88a8 || ether == 0x9100 || ether == 0x9200 || ether == 0x9300
+}
+
+// hasTag reports whether a frame, with its virtio header, is tagged.
+func hasTag(frame []byte) bool {
+	return len(frame) >= HeaderBytes+FrameMin && isTag(binary.BigEndian.Uint16(frame[HeaderBytes+etherTypeAt:]))
 }
 
 // singleTag returns the control information of an Ethernet frame that has exactly one tag, of 802.1Q.
@@ -30,7 +38,7 @@ func singleTag(p []byte) (tci uint16, ok bool) {
 	return be.Uint16(p[etherTypeAt+2:]), true
 }
 
-// SetVLAN puts the NIC into a VLAN; with 0 frames pass unchanged. It may be called from any goroutine.
+// SetVLAN puts the NIC into a VLAN, or limits it to UntaggedOnly; with 0 frames pass unchanged. It may be called from any goroutine.
 func (n *Port) SetVLAN(id uint16) {
 	if n.vlan.Swap(uint32(id)) != uint32(id) {
 		n.addresses.forget()
@@ -70,12 +78,15 @@ func (t *tagPrefix) tag(frame []byte, id uint16) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// untag removes the tag from a frame of the VLAN, in place. It returns nil for untagged frames, other VLANs and stacked tags.
+// untag removes the tag from a frame of the VLAN, in place. It returns nil for frames of other networks, and for stacked tags.
 func untag(frame []byte, id uint16) []byte {
 	if len(frame) < HeaderBytes {
 		return nil
 	}
-	if tci, single := singleTag(frame[HeaderBytes:]); !single || tci&vlanIDMask != id {
+	if id == UntaggedOnly && !hasTag(frame) {
+		return frame
+	}
+	if tci, single := singleTag(frame[HeaderBytes:]); !single || tci&vlanIDMask != id&vlanIDMask {
 		return nil
 	}
 	h := ParseHeader(frame)
@@ -94,12 +105,12 @@ func untag(frame []byte, id uint16) []byte {
 // writeFrame writes a checked frame to a queue of the tap, tagged if the NIC has a VLAN.
 func (n *Port) writeFrame(fd int, frame []byte) (err error) {
 	id := n.VLAN()
-	if id == 0 {
+	if id == 0 || id == UntaggedOnly && !hasTag(frame) {
 		_, err = unix.Write(fd, frame)
 		return err
 	}
 	var prefix tagPrefix
-	if rest, ok := prefix.tag(frame, id); ok {
+	if rest, ok := prefix.tag(frame, id&vlanIDMask); ok {
 		_, err = unix.Writev(fd, [][]byte{prefix[:], rest})
 	}
 	return err

@@ -20,10 +20,28 @@ import (
 
 const broadcast = "\xff\xff\xff\xff\xff\xff"
 
+const arp, own, other, priority = "\x08\x06", "\x81\x00\x00\x14", "\x81\x00\x00\x1e", "\x81\x00\xa0\x00"
+
+// tagCase gives a frame's tags, and those with which it is sent and received; "-": dropped.
+type tagCase struct{ name, tags, sent, received string }
+
+func TestUntaggedPort(t *testing.T) {
+	checkTags(t, netio.UntaggedOnly, []tagCase{
+		{"untagged", "", "", ""},
+		{"a VLAN", other, "-", "-"},
+		{"a priority tag", priority, priority, ""},
+		{"a priority tag around a VLAN", priority + other, "-", "-"},
+		{"802.1ad", "\x88\xa8\x00\x14", "-", "-"},
+		{"QinQ of older switches", "\x91\x00\x00\x1e", "-", "-"},
+	})
+}
+
+func TestTrunkPort(t *testing.T) {
+	checkTags(t, 0, []tagCase{{"untagged", "", "", ""}, {"a VLAN", other, other, other}})
+}
+
 func TestAccessPort(t *testing.T) {
-	r := newRigWith(t, 1, taptest.New(t, 1), netio.Config{VLAN: 20})
-	const arp, own, other, priority = "\x08\x06", "\x81\x00\x00\x14", "\x81\x00\x00\x1e", "\x81\x00\xa0\x00"
-	for _, c := range []struct{ name, tags, sent, received string }{ // "-": dropped
+	checkTags(t, 20, []tagCase{
 		{"untagged", "", own, "-"},
 		{"its VLAN", own, "-", ""},
 		{"its VLAN with a priority", "\x81\x00\xa0\x14", "-", ""},
@@ -35,7 +53,12 @@ func TestAccessPort(t *testing.T) {
 		{"802.1ad", "\x88\xa8\x00\x14", "-", "-"},
 		{"802.1ad with ID 0", "\x88\xa8\x00\x00", "-", "-"},
 		{"QinQ of older switches", "\x91\x00\x00\x1e", "-", "-"},
-	} {
+	})
+}
+
+func checkTags(t *testing.T, vlan uint16, cases []tagCase) {
+	r := newRigWith(t, 1, taptest.New(t, 1), netio.Config{VLAN: vlan})
+	for _, c := range cases {
 		frame := taptest.Frame(ethernet(broadcast, c.tags+arp))
 		want := func(tags string) []byte {
 			if tags == "-" {

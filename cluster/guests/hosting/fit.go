@@ -110,6 +110,9 @@ func (h *Hosts) CheckWarm(ctx context.Context, a pact.Assignment) error {
 		if there.NoVLANs && a.Spec.VLANs() != nil {
 			never = append(never, "the guest's process there runs an earlier version without VLANs: upgrade it with `pollux guest renew`")
 		}
+		if there.NoUntagged && slices.Contains(a.Spec.VLANs(), pact.UntaggedOnly) {
+			never = append(never, "the guest's process there runs an earlier version that would pass all VLANs to the NIC: upgrade it with `pollux guest renew`")
+		}
 		if len(never) > 0 {
 			return refusal.At(there.Field, fmt.Errorf("%w: %s: %s", refusal.ErrRefused, p.Host, strings.Join(never, "; ")))
 		}

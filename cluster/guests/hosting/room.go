@@ -46,6 +46,8 @@ type room struct {
 	Fixed string `json:"fixed,omitempty"`
 	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
 	NoVLANs bool `json:"no_vlans,omitempty"`
+	// NoUntagged says the same of NICs that carry only untagged frames (until level 6).
+	NoUntagged bool `json:"no_untagged,omitempty"`
 	// NoEmulation says the same of SATA disks and e1000 NICs (until level 5).
 	NoEmulation bool `json:"no_emulation,omitempty"`
 	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
@@ -132,6 +134,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
 	for _, p := range h.p.Keepers.Processes() {
 		here.NoVLANs = here.NoVLANs || p.Guest == q.Guest && p.Ready() && !p.Follows(link.OrderVLANs)
+		here.NoUntagged = here.NoUntagged || p.Guest == q.Guest && p.Ready() && !p.Follows(link.DropsTags)
 		here.NoEmulation = here.NoEmulation || p.Guest == q.Guest && p.Ready() && !p.Follows(link.EmulatesDevices)
 	}
 	here.Plugging, here.NoPlugs = h.plugging(q.Guest)

@@ -29,6 +29,7 @@ var CreateGuest = declare(Declaration{
 		}
 	}
 	q.Spec.UserFiles = false // who asks is who names them
+	q.Spec = q.Spec.StoredVLANs()
 	q.Spec.Mode = q.Spec.Mode.Stored()
 	q.Spec.OnPoweroff = q.Spec.OnPoweroff.Stored()
 	if q.Pool != nil {

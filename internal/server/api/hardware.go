@@ -20,7 +20,7 @@ var SetHardware = declare(Declaration{
 	if c.before.Outdated(q.Revision) {
 		return nil, refusal.ErrOutdated
 	}
-	q.Hardware = c.before.SplitRemovals(q.Hardware)
+	q.Hardware = c.before.SplitRemovals(q.Hardware.StoredVLANs())
 	if c.d.Node().CheckLevel(6) == nil { // until level 6, a new disk gets the ID of a removed one
 		q.DropDisks, q.RemoveDisks = append(q.DropDisks, q.RemoveDisks...), nil
 	}

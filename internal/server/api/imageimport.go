@@ -89,7 +89,7 @@ func (c *call) checkImport(q *console.ImportImageRequest) error {
 	if q.Spec.Hosts[0] != c.d.Name() {
 		return invalid(refusal.At("hosts", fmt.Errorf("the first host must be %s, where the disks are converted", c.d.Name())))
 	}
-	return invalid(q.Spec.Validate())
+	return invalid(q.Spec.StoredVLANs().Validate())
 }
 
 // beginImport converts the image's disks as a task, and then creates the guest as the caller. If the caller has specified the

@@ -140,6 +140,7 @@ func (e *editor) nics() (all []pact.NetSpec) {
 			e.wrong.add(numbered("mac", i), err)
 		}
 		nic.VLAN, err = pact.ParseVLAN(cmp.Or(r["vlan"], pact.NoVLAN))
+		nic.Untagged = nic.VLAN == 0 // or the review would show a trunk
 		e.wrong.add(numbered("vlan", i), err)
 		nic.Model, nic.Pulled = pact.NICModel(r["model"]).Short(), r["cable"] == linkDown
 		all = append(all, nic)

@@ -117,6 +117,7 @@ func TestTheEditorSendsOnlyChanges(t *testing.T) {
 		{"cable-1", "connected", "connected Now", `{"cards":[{"cable":"plugged","card":1}]}`},
 		{"model-0", "e1000", "e1000 At the next start", `{"nics":[{"card":0,"model":"e1000"}]}`},
 		{"mac-1", "02-00-00-00-00-0C", "02:00:00:00:00:0c At the next start", `{"nics":[{"card":1,"mac":"02:00:00:00:00:0c"}]}`},
+		{"vlan-1", "trunk", "NIC 1: VLAN 30 trunk Now", `{"cards":[{"card":1,"vlan":4095}]}`},
 		{"vlan-0", " 020", "There are no changes", ""},
 		{"disk-1", "20,480", "is ambiguous", ""},
 		{"disk-0", "16, 20,480", "enter one size", ""},
@@ -199,7 +200,7 @@ func TestTheReviewedGuestIsImported(t *testing.T) {
 	if err := json.Unmarshal([]byte(f.sent()), &r); err != nil {
 		t.Fatal(err, f.sent())
 	}
-	nics := []pact.NetSpec{{MAC: address, Bridge: "lan", Model: pact.NICE1000, SlotNumber: 192}, {MAC: "00:50:56:00:00:02", Bridge: "imaging", VLAN: 30, Model: pact.NICE1000}}
+	nics := []pact.NetSpec{{MAC: address, Bridge: "lan", Untagged: true, Model: pact.NICE1000, SlotNumber: 192}, {MAC: "00:50:56:00:00:02", Bridge: "imaging", VLAN: 30, Model: pact.NICE1000}}
 	if s := r.Spec; r.Start || r.Guest != "pacs" || !s.Screen || s.Mode != pact.Mirror || !reflect.DeepEqual(s.Nets, nics) || s.Disks[0].Bus != pact.BusSATA || s.Disks[0].PhysicalBlock != 512 {
 		t.Error(f.sent())
 	}

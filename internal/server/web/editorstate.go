@@ -113,8 +113,10 @@ func specValues(s pact.Spec) url.Values {
 	}
 	for _, n := range s.Nets {
 		r := deviceRow{"net_id": n.MAC, "net": n.Bridge, "mac": n.MAC, "model": string(cmp.Or(n.Model, pact.NICVirtio)), "cable": linkUp}
-		if n.VLAN != 0 {
-			r["vlan"] = strconv.Itoa(n.VLAN)
+		if n.IsTrunk() {
+			r["vlan"] = pact.TrunkVLAN
+		} else if n.VLAN != 0 {
+			r["vlan"] = pact.FormatVLAN(n.VLAN)
 		}
 		if n.Pulled {
 			r["cable"] = linkDown

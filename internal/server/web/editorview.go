@@ -71,7 +71,7 @@ func (e *editor) nicGroup(s *site) group {
 	return e.deviceGroup(nicRows, func(i int) []input {
 		return []input{
 			{Name: "net", Field: pact.NetField(i, "bridge"), Options: s.networkOptions()},
-			{Name: "vlan", Field: pact.NetField(i, "vlan"), Kind: "number", Hint: "untagged"},
+			{Name: "vlan", Field: pact.NetField(i, "vlan"), Hint: "untagged", Help: "An ID, or trunk for all VLANs"},
 			{Name: "mac", Field: pact.NetField(i, "mac"), Hint: "generated"},
 			{Name: "model", Field: pact.NetField(i, "model"), Options: modelOptions},
 			{Name: "cable", Options: []option{{linkUp, linkUp}, {linkDown, linkDown}}},

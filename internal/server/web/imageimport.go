@@ -72,7 +72,7 @@ func lookImageImport(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := newImportEditor(source, specValues(source.Spec))
+	e := newImportEditor(source, specValues(source.Spec.StoredVLANs()))
 	e.propose(s, image)
 	return e.view(v, s), nil
 }

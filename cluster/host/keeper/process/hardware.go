@@ -17,7 +17,7 @@ func (p *Process) Suits(s pact.Spec) bool {
 	return has.MemoryBytes == 0 || has.MemoryBytes == s.MemoryBytes && has.CPUs == s.CPUs && has.Clock == s.Clock && has.Identity == s.Identity &&
 		has.CDROM.Empty() == s.CDROM.Empty() && has.Trust == s.Trust && has.Screen == s.Screen && has.SameBoot(s) &&
 		slices.EqualFunc(has.Nets, s.Nets, func(a, b pact.NetSpec) bool {
-			return a.MAC == b.MAC && a.Model == b.Model && a.Place == b.Place && (a.VLAN == b.VLAN || retags)
+			return a.MAC == b.MAC && a.Model == b.Model && a.Place == b.Place && (a.Filter() == b.Filter() || retags)
 		}) &&
 		slices.Equal(has.DiskIDs(), s.DiskIDs()) &&
 		slices.EqualFunc(has.Disks, s.Disks, func(a, b pact.DiskSpec) bool {

@@ -9,6 +9,7 @@ from .api import Error
 UNITS = "KMGT"
 # What a guest keeps for life, also of its disks and cards.
 FIXED = ("kernel", "initrd", "cmdline", "firmware")
+TRUNK = 4095  # the VLAN by which a request asks for all frames
 FIXED_OF = dict(disks=("serial", "storage"), networks=("mac", "mtu"))
 NEW = dict(
     hosts=[], kernel="", initrd="", cmdline="", firmware="", memory="256M", cpus=1, cpu="pair", os="linux", disks=[], networks=[], cdrom=None,
@@ -81,7 +82,7 @@ def settings_of(guest):
         memory=to_size(will["memory_bytes"]), cpus=will["cpus"],
         cpu=cpu.get("policy") or "pair", os="windows" if cpu.get("hyperv") else "linux",
         disks=[dict(size=to_size(d["size_bytes"]), bus=d.get("bus") or "virtio", serial=d.get("serial", ""), storage=d.get("storage") or "default") for d in disks],
-        networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0), mac=n["mac"].lower(), mtu=n.get("mtu", 1500), model=n.get("model") or "virtio") for n in cards],
+        networks=[dict(bridge=n["bridge"], vlan=n.get("vlan", 0 if n.get("untagged") else TRUNK), mac=n["mac"].lower(), mtu=n.get("mtu", 1500), model=n.get("model") or "virtio") for n in cards],
         cdrom=drive.get("medium", "none") if drive.get("drive") else None,
         clock=will.get("clock") or "utc", screen=will.get("screen", False),
         secure_boot=will.get("trust", {}).get("secure_boot", False), tpm=will.get("trust", {}).get("tpm", False),

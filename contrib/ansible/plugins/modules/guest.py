@@ -43,7 +43,7 @@ options:
     elements: dict
     suboptions:
       bridge: {description: The network., type: str, required: true}
-      vlan: {description: "Its VLAN ID, 1 to 4094; 0 for none.", type: int}
+      vlan: {description: "Its VLAN ID, 1 to 4094; 0 for untagged frames only, the default of a new NIC; 4095 for a trunk with all VLANs.", type: int}
       model: {description: The NIC model. A change waits until the guest stops., type: str, choices: [virtio, e1000]}
       mac: {description: "Its address, in quotes; without it one is drawn. It can't be changed.", type: str}
       mtu: {description: The largest packet. It can't be changed., type: int}

@@ -268,6 +268,9 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 // maxVLAN is the highest VLAN ID of IEEE 802.1Q.
 const maxVLAN = 4094
 
+// needsTrunk is the advice for a list of VLANs. A trunk would reach more than those, so the user has to ask for it.
+const needsTrunk = "frames that the guest tags itself are dropped: to pass all VLANs, use --bridge NUMBER=BRIDGE/trunk"
+
 // libvirtVLAN reads the tags that a card's frames get on the host. One tag is a part of the network.
 func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	var tags []string
@@ -285,7 +288,7 @@ func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	case len(tags) == 1 && !oneOf(e.attr("trunk"), "yes"):
 		n.Part, n.VLAN = tags[0], last
 	case len(tags) > 0:
-		d.leave(where+"<vlan> "+strings.Join(tags, ", "), "the guest tags its frames itself: the bridge must carry these VLANs")
+		d.leave(where+"<vlan> "+strings.Join(tags, ", "), needsTrunk)
 		e.attr("trunk")
 	}
 	return nil

@@ -175,7 +175,10 @@ func (d *Domain) proxmoxNet(text, device string) error {
 	if n.Network == "" {
 		n.Network, n.Apart = "user", "it is not attached to a bridge"
 	}
-	for _, host := range []string{"firewall", "rate", "trunks"} {
+	if v := o["trunks"]; v != "" {
+		d.leave(where+"trunks="+v, needsTrunk)
+	}
+	for _, host := range []string{"firewall", "rate"} {
 		if v := o[host]; v != "" && v != "0" {
 			d.leave(where+host+"="+v, "set it on the host's bridge")
 		}
