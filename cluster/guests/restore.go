@@ -135,13 +135,18 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	case isNew:
 		err = r.planNew(&p, w)
 	default:
-		err = r.planReplace(ctx, &p, w, a, reports)
+		err = r.planReplace(ctx, &p, w, a)
 	}
 	if err != nil {
 		return p, refuse(err)
 	}
 	if err := p.checkSpace(); err != nil {
 		return p, refuse(fmt.Errorf("%s: %w", p.Host, err))
+	}
+	if !isNew && w.Kind != hostinfo.JobSnapshot {
+		if err := r.planUndo(ctx, &p, w, a, reports); err != nil {
+			return p, err
+		}
 	}
 	if w.Start {
 		return p, r.p.worked(p.Host)

@@ -12,10 +12,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
@@ -47,22 +49,14 @@ func (r *Restores) stopLost(ctx context.Context, a pact.Assignment, operator str
 	return r.p.disclaimLost(ctx, a, operator)
 }
 
-func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assignment, reports map[string]peers.HostInfo) error {
+func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assignment) error {
 	p.Memory = p.Found.Memory && !w.DisksOnly
 	fits := planOver(p, a)
 	if err := cmp.Or(checkOwner(p, w, a, r.catalog.Owner(a)), fits); err != nil {
 		return err
 	}
 	if !slices.Contains(a.Spec.Hosts, p.Host) {
-		if err := r.planHosts(ctx, p, a); err != nil {
-			return err
-		}
-	}
-	if w.NoUndo {
-		return nil
-	}
-	if err := r.planUndo(ctx, p, a, reports); err != nil {
-		p.Warnings = append(p.Warnings, "the current disks are not kept, so this can't be undone: "+err.Error())
+		return r.planHosts(ctx, p, a)
 	}
 	return nil
 }
@@ -118,16 +112,35 @@ func (r *Restores) planHosts(ctx context.Context, p *Plan, a pact.Assignment) er
 	return nil
 }
 
-// planUndo finds the host that keeps the replaced disks, or says why none can.
-func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, reports map[string]peers.HostInfo) error {
+// planUndo chooses the host that keeps the replaced disks. Only --no-undo goes without one, and never under a hold.
+func (r *Restores) planUndo(ctx context.Context, p *Plan, w Wish, a pact.Assignment, reports map[string]peers.HostInfo) error {
+	if w.NoUndo {
+		return r.catalog.CheckDiscard(a.Guest)
+	}
+	var failures []string
+	hosts := backupplan.Sources(&a)
 	if a.Runs() {
-		return fmt.Errorf("%s was lost while it ran the guest", a.Primary.Host)
+		hosts, failures = nil, []string{a.Primary.Host + " was lost while it ran the guest"}
+	} else if first := a.Booter(func(host string) bool { _, answered := reports[host]; return answered }); len(hosts) > 1 {
+		hosts = append([]string{first}, without(hosts, first)...)
 	}
-	host, err := copyOn(a, "", func(host string) bool { _, answered := reports[host]; return answered })
-	if err != nil {
-		return err
+	for _, host := range hosts {
+		err := r.planUndoOn(ctx, p, a, host, reports)
+		if err == nil {
+			return nil
+		}
+		failures = append(failures, err.Error())
 	}
-	if _, answered := reports[host]; !answered { // probably down, though not known to be: don't delay the restore for long
+	remedy := "Fix that, restore to a new guest with --as, or discard them with --no-undo"
+	if hold := r.catalog.HoldOn(a.Guest); hold != nil {
+		remedy = "Fix that, or restore to a new guest with --as. They can't be discarded: " + hold.Text()
+	}
+	return refusal.Errorf("the current disks can't be kept as an undo point (%s). %s", strings.Join(failures, "; "), remedy)
+}
+
+// planUndoOn returns an error unless the host has a current copy of the disks, and space for the undo point.
+func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a pact.Assignment, host string, reports map[string]peers.HostInfo) error {
+	if _, answered := reports[host]; !answered { // probably down, though not known to be: don't wait long
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 2*peers.AnswerTime)
 		defer cancel()
@@ -144,7 +157,9 @@ func (r *Restores) planUndo(ctx context.Context, p *Plan, a pact.Assignment, rep
 	own := current.Needs(current.Snapshots, 0)
 	needs := slices.Clone(own)
 	for i, n := range needs {
-		needs[i].Bytes += space.Reserve(n.TotalBytes) // with less to spare it would soon be deleted
+		if r.catalog.HoldOn(a.Guest) == nil { // with less to spare it would soon be deleted
+			needs[i].Bytes += space.Reserve(n.TotalBytes)
+		}
 	}
 	if host == p.Host {
 		needs = needs.With(p.Needs...)

@@ -49,7 +49,7 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	}
 	if replaces {
 		f.BoolVar(&r.yes, "yes", false, "do not prompt before replacing the guest's current disks")
-		f.BoolVar(&r.NoUndo, "no-undo", false, "do not keep the replaced disks as an undo point")
+		f.BoolVar(&r.NoUndo, "no-undo", false, "discard the replaced disks instead of keeping an undo point; refused under a hold")
 	}
 	r.waiting.flags(cmd, &r.DryRun)
 }
@@ -62,7 +62,7 @@ func (p *program) guestRestoreCommand() *cobra.Command {
 		Short: "Restore a guest from a backup, snapshot or site copy",
 		Long: `Replaces the disks and firmware variables of a stopped guest with those of a restore point. Select the point by its ID
 from "pollux guest restore-points", with --at, or with --from. If it cannot be restored, the command fails and names the
-next older point. The replaced disks are kept for a day as an undo point, if disk space allows.
+next older point. The replaced disks are kept for a day as an undo point.
 
 If guest NAME does not exist, it is recreated from the backup with its original UUID and MAC addresses. With --as, a new
 guest with its own identity is created alongside the original.`,

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/volume"
@@ -79,6 +81,39 @@ func TestStorageAccidents(t *testing.T) {
 			a.continues()
 		})
 	}
+}
+
+// The undo point comes from the host that has the current disks, also if the cluster expects them on the restoring one.
+func TestRestoreOverARolledBackCopy(t *testing.T) {
+	if !session(t) {
+		return
+	}
+	a, dir := newAccidents(t, pact.Checkpoints), t.TempDir()
+	victim := a.protected().Primary
+	a.guest("backup", "--to", dir, "--host", victim)
+	old := a.copyOf(victim)
+	a.writeAfter(victim, old)
+	a.guest("stop", "--yes")
+	a.until("both copies to be current", func(g *console.Guest) bool { return g.Assignment.SecondDisk() != "" })
+	a.restart([]string{victim}, func() {
+		a.must(unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, a.storage(victim, "bulk"), unix.RENAME_EXCHANGE))
+	})
+	restore := func(args ...string) error {
+		_, err := a.Node(victim).Command(t.Context(), "", append([]string{"guest", "restore", largeGuest, "--yes"}, args...)...)
+		return err
+	}
+	a.await("the hosts to answer", func() bool { return restore("--from", dir, "--host", victim, "--dry-run") == nil })
+	a.must(restore("--from", dir, "--host", victim))
+
+	var undo console.RestorePoint
+	a.await("the undo point", func() bool {
+		out, _ := a.Node(victim).Command(t.Context(), "", "guest", "restore-points", largeGuest, "-o", "json")
+		var list console.RestorePoints
+		_ = json.Unmarshal([]byte(out), &list)
+		return slices.ContainsFunc(list.Points, func(p console.RestorePoint) bool { undo = p; return p.Kind == restorepoint.Undo })
+	})
+	a.must(restore(undo.ID, "--start"))
+	a.continues()
 }
 
 func otherHost(host string) string { return map[string]string{"a": "b", "b": "a"}[host] }

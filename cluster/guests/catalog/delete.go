@@ -15,7 +15,7 @@ import (
 
 // Gate returns what this member knows about the points of a guest. It may lag behind: only Delete is binding.
 func (c *Catalog) Gate(guest string) *retention.Gate {
-	g := &retention.Gate{Points: c.List(guest), Hold: c.holdOn(guest), InUse: c.inUse(), CurrentLock: c.currentLocks(guest)}
+	g := &retention.Gate{Points: c.List(guest), Hold: c.HoldOn(guest), InUse: c.inUse(), CurrentLock: c.currentLocks(guest)}
 	g.Now, _ = c.clock()
 	for i, p := range g.Points {
 		g.Points[i] = g.Lock(p, g.CurrentLock(p))

@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/retention"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
 const (
@@ -31,7 +32,16 @@ func (c *Catalog) Hold(guest string) *retention.Hold {
 	return &h
 }
 
-func (c *Catalog) holdOn(guest string) *retention.Hold { return cmp.Or(c.Hold(""), c.Hold(guest)) }
+// HoldOn returns the hold that covers a guest, or nil.
+func (c *Catalog) HoldOn(guest string) *retention.Hold { return cmp.Or(c.Hold(""), c.Hold(guest)) }
+
+// CheckDiscard refuses to replace a guest's disks without an undo point under a hold. It is binding only after CatchUp.
+func (c *Catalog) CheckDiscard(guest string) error {
+	if h := c.HoldOn(guest); h != nil {
+		return refusal.Errorf("the current disks must be kept as an undo point: %s; %s", h.Text(), h.Remedy())
+	}
+	return nil
+}
 
 // Holds lists all holds, the cluster's first.
 func (c *Catalog) Holds() []retention.Hold {

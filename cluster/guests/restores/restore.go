@@ -59,6 +59,9 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 		_, err := tasks.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
 		return err
 	})
+	if err == nil {
+		err = d.confirmDiscard(ctx, j)
+	}
 	end()
 	unclaim()
 	if err == nil || ctx.Err() != nil {
@@ -91,6 +94,10 @@ func (d *Desk) target(o Order) (a pact.Assignment, c pact.Command, err error) {
 		return a, c, errors.New("the guest was deleted meanwhile")
 	case a.Term != o.Term || a.Desired != pact.DesiredStopped:
 		return a, c, errors.New("the guest was started or restored meanwhile")
+	case o.discards():
+		if err := d.p.Catalog.CheckDiscard(o.Guest); err != nil {
+			return a, c, err
+		}
 	}
 	if o.Start {
 		c.Desired = pact.DesiredRunning

@@ -108,3 +108,23 @@ func (d *Desk) abandonUndo(j *job) {
 		_, _ = d.askUndoHost(d.p.Tasks.Context(), j, discardUndo) // otherwise it expires
 	}
 }
+
+// discards reports whether a restore replaces a guest's disks without an undo point.
+func (o Order) discards() bool { return o.Spec == nil && o.UndoHost == "" }
+
+// confirmDiscard waits for a quorum before such a restore commits: a host that is cut off may have missed a hold.
+func (d *Desk) confirmDiscard(ctx context.Context, j *job) error {
+	if !j.discards() {
+		return nil
+	}
+	for j.step("checking for holds"); ; {
+		ask, end := context.WithTimeout(ctx, askTime)
+		err := d.p.Catalog.CatchUp(ask)
+		if end(); err == nil {
+			return d.p.Catalog.CheckDiscard(j.Guest)
+		}
+		if !throttle.Sleep(ctx, againAfter) {
+			return context.Cause(ctx)
+		}
+	}
+}

@@ -195,11 +195,10 @@ func TestRestorePointsFollowTheGuest(t *testing.T) {
 	c.burns()
 	p.ok(a.client.RemoveMember(ctx, "c", console.RemoveMemberRequest{Confirm: "c", Revoke: true}))
 	w.eventually("the witness knows it", func() bool {
-		return second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", DryRun: true})) == nil
+		return second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", DryRun: true, NoUndo: true})) == nil
 	})
-	if begun := w.does(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g"})); !strings.Contains(fmt.Sprint(begun.Warnings), "can't be undone") {
-		t.Errorf("%+v", begun)
-	}
+	says(t, "without the current disks", second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g"})), console.CodeRefused, "was lost", "--no-undo")
+	w.does(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g", NoUndo: true}))
 
 	// Another guest gets its name.
 	p.ok(api.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))

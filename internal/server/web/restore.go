@@ -45,12 +45,14 @@ const (
 	disksOnly    = "the disks alone"
 	withMemory   = "disks and memory"
 	salvage      = "replace damaged blocks with zeros"
+	discard      = "discard them"
 	allItHas     = "all that the snapshot has"
 )
 
 var (
 	afterwards    = guestField{Name: "then", Label: "When finished", Choices: []string{staysStopped, startsAlone, starts}}
 	whatToKeep    = guestField{Name: "what", Label: "Include", Choices: []string{disksOnly, withMemory}, Help: "Saving memory briefly pauses a guest that has no replica"}
+	replacedDisks = guestField{Name: "undo", Label: "Current disks", Choices: []string{"keep as an undo point", discard}}
 	newName       = guestField{Name: "as", Label: "New guest name", Must: true}
 	whichSnapshot = guestField{Name: "snapshot", Label: "Snapshot", Must: true, Offers: snapshotNames}
 	whichBackup   = []guestField{
@@ -66,6 +68,7 @@ func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	r := console.RestoreRequest{
 		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name, Salvage: q.text("damage") == salvage,
 		Start: q.text("then") == starts || q.text("then") == startsAlone, Isolated: q.text("then") == startsAlone, DisksOnly: q.text("what") == disksOnly,
+		NoUndo: q.text("undo") == discard,
 	}
 	if q.text("snapshot") != presentDisks {
 		r.Snapshot = q.text("snapshot")
@@ -123,9 +126,9 @@ var diskOrders = []order[*console.Guest]{
 		call:   bind(api.CloneGuest, restoreAsBody)},
 	{ID: "revert", requires: "a stopped guest with a snapshot", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
 		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
-		Fields: []guestField{whichSnapshot, {Name: "what", Label: "Revert", Choices: []string{allItHas, disksOnly}}, afterwards}},
+		Fields: []guestField{whichSnapshot, {Name: "what", Label: "Revert", Choices: []string{allItHas, disksOnly}}, replacedDisks, afterwards}},
 	{ID: "restore", requires: "a stopped guest", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
-		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), afterwards), call: bind(api.RestoreGuest, restoreBody)},
+		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), replacedDisks, afterwards), call: bind(api.RestoreGuest, restoreBody)},
 	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
 		Fields: append(slices.Clone(whichBackup), newName, afterwards), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
 	{ID: "delete-snapshot", requires: "a snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
