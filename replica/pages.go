@@ -84,7 +84,7 @@ func (s *Side) takeLosing() map[uint32]bool {
 }
 
 // lostPages returns all unusable pages of the image, including those reported since the last message. Such a page may
-// still be readable: before Linux 5.16 it reads as zeros.
+// still be readable: on some older kernels it reads as zeros.
 func (x *session) lostPages() []uint32 {
 	for p := range x.s.takeLosing() {
 		x.reader.Lose(p)

@@ -88,6 +88,7 @@ const (
 	RoomShort      = "room-short"       // a file system is full, or soon will be
 	StateRoomShort = "state-room-short" // the one of a state directory
 	GuestWaits     = "guest-waits"      // for room on its disks
+	MemoryUnsafe   = "memory-unsafe"    // guest memory could be swapped, or silently zeroed
 	MemoryShort    = "memory-short"     //
 	HostBusy       = "host-busy"        // its processors or its memory are nearly all in use
 	FilesShort     = "files-short"      // file descriptors run out
@@ -203,6 +204,7 @@ var kinds = map[string]kind{
 	RoomShort:      {Careful, "a-file-system-is-about-to-be-full"},
 	StateRoomShort: {Act, "state_dir-is-full"},
 	GuestWaits:     {Act, "a-guest-waits-for-room"},
+	MemoryUnsafe:   {Act, "guest-memory-is-not-safe"},
 	MemoryShort:    {Act, "memory-runs-out"},
 	HostBusy:       {Careful, "a-host-is-nearly-full"},
 	FilesShort:     {Act, "file-descriptors-run-out"},

@@ -24,6 +24,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/host/memguard"
 	"github.com/pollux-ha/pollux/cluster/host/power"
 	"github.com/pollux-ha/pollux/cluster/host/watch"
 	"github.com/pollux-ha/pollux/cluster/members"
@@ -138,8 +139,8 @@ type Daemon struct {
 }
 
 // Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
-// guests can run here.
-func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, log *zap.Logger) (*Daemon, error) {
+// guests can run here. guard may be nil too.
+func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
 	log, recentLog := logging.Remember(log)
 	d := &Daemon{
 		cfg: cfg, name: cfg.Name, role: role, version: version, log: log, recentLog: recentLog,
@@ -149,6 +150,10 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 	d.series = d.newRecorder()
 	d.events = audit.OpenHistory(cfg.EventLog())
 	d.blackBox = d.newBlackBox()
+	d.memory.Guard = guard
+	if err := d.memory.Protect(); err != nil { // before any helper is started
+		log.Error("this host can't run guests", zap.Error(err))
+	}
 	d.memory.Look() // what was before does not count
 	if d.isHost() {
 		d.dog = power.NewWatchdog(cfg, log, d.records)

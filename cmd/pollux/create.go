@@ -30,7 +30,7 @@ seabios (bios), or their paths in its configuration. With --kernel, the kernel a
 the guest. "builtin:ledger" is a small Redis server included with Pollux. Disks are guests/NAME/disk0.raw and so on in
 each host's state directory, and are created on first use if missing.
 
-The command fails if none of the guest's hosts has the bridge or enough memory, including swap. It warns if only some
+The command fails if none of the guest's hosts has the bridge or enough memory. It warns if only some
 hosts can run the guest, if the guest needs more CPUs than a host has or more memory or disk space than is free, or if a
 file is missing. With --start, the starting host must be able to run the guest.
 

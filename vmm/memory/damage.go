@@ -26,7 +26,7 @@ func (r *RAM) OnDamage(fn func(page int) error) { r.mend = fn }
 // NoteDamage takes note of a page that can't be read, until Mend, Replace or a discard puts another in its place, and
 // reports whether that is new. A page that was replaced and can be read is not noted: the report is older than the
 // replacement, and mending the page again would undo later writes. For other pages the report is believed even if they
-// can be read, because kernels before Linux 5.16 put zeros in the place of a damaged page.
+// can be read, because some older kernels put zeros in the place of a damaged page.
 func (r *RAM) NoteDamage(page int) (damaged, fresh bool) {
 	r.healing.Lock()
 	defer r.healing.Unlock()

@@ -65,7 +65,7 @@ type room struct {
 	// MemoryBytes are what the guest's processes take here, and AvailableBytes what others could still have; 0: not known.
 	MemoryBytes    uint64 `json:"memory_bytes,omitempty"`
 	AvailableBytes uint64 `json:"available_bytes,omitempty"`
-	// TotalBytes are the host's memory and swap, and CPUs its processors; 0: not known.
+	// TotalBytes are the host's memory, and CPUs its processors; 0: not known.
 	TotalBytes uint64 `json:"total_bytes,omitempty"`
 	CPUs       int    `json:"cpus,omitempty"`
 	// Zone is the host's time zone (zoneOf); "": not known.
@@ -117,6 +117,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 			here.Lacks = append(here.Lacks, err.Error())
 		}
 	}
+	lacks(h.p.Keepers.Memory.Protect())
 	for _, file := range keeper.BootFiles(q.Spec) {
 		err := cfg.BootFiles(q.Guest, q.Spec.UserFiles).Check(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -140,7 +141,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
 	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
 	memory := watch.ReadMemory("/proc").Without(h.p.Keepers.ReservedMemory(q.Guest))
-	here.AvailableBytes, here.TotalBytes = memory.Available<<10, (memory.Total+memory.Swap)<<10
+	here.AvailableBytes, here.TotalBytes = memory.Available<<10, memory.Total<<10
 	here.MemoryBytes = h.resident(q.Guest)
 	dir := cfg.GuestDir(q.Guest)
 	created, err := disks.Created(dir)

@@ -22,6 +22,9 @@ func (h *Host) spawn(a pact.Assignment, ahead bool, resumes pact.Term, tell func
 			return nil, err
 		}
 	}
+	if err := h.Memory.Protect(); err != nil {
+		return nil, err
+	}
 	if err := Forbidden(h.Config, a.Guest, a.Spec); err != nil {
 		return nil, err
 	}

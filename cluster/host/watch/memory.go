@@ -8,14 +8,25 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pollux-ha/pollux/cluster/host/memguard"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
 // Memory watches how much memory this host has left.
 type Memory struct {
+	Guard *memguard.Guard // nil: the host is left as it is
+
 	mu  sync.Mutex
 	are diagnosis.Shortage
+}
+
+// Protect applies the Guard, and returns an error if no guest may start here.
+func (m *Memory) Protect() error {
+	if m == nil || m.Guard == nil {
+		return nil
+	}
+	return m.Guard.Apply()
 }
 
 // Look returns a warning if the host has too little memory, else "". What happened before the first look does not count.
@@ -35,7 +46,7 @@ func (m *Memory) Killed() string {
 // ReadMemory reads the kernel's counters of this host's memory (proc_meminfo(5), proc_vmstat(5)). proc is where /proc is mounted.
 func ReadMemory(proc string) diagnosis.Memory {
 	info, stat := readCounters(filepath.Join(proc, "meminfo")), readCounters(filepath.Join(proc, "vmstat"))
-	return diagnosis.Memory{Total: info["MemTotal:"], Available: info["MemAvailable:"], Swap: info["SwapTotal:"], Kills: stat["oom_kill"]}
+	return diagnosis.Memory{Total: info["MemTotal:"], Available: info["MemAvailable:"], Kills: stat["oom_kill"]}
 }
 
 // readCounters reads a file whose lines have a name and a number.

@@ -15,7 +15,6 @@ const (
 // Memory has the kernel's counters of a host's memory. They are 0 if the kernel does not have them.
 type Memory struct {
 	Total, Available uint64 // KiB
-	Swap             uint64 // KiB, used or not
 	Kills            uint64 // processes that were killed for want of memory, the host's or a control group's
 }
 

@@ -189,7 +189,7 @@ var weaken = []string{
 }
 
 // closing are alarms of a host that gets no new replica.
-var closing = []string{alarms.HostKeptOut, alarms.HostMaintained, alarms.HostEnds, alarms.HostUnfit}
+var closing = []string{alarms.HostKeptOut, alarms.HostMaintained, alarms.HostEnds, alarms.HostUnfit, alarms.MemoryUnsafe}
 
 // hasAnother says whether a guest gets a new replica on another of its hosts when it loses the one that it has, or its primary.
 func (f *Facts) hasAnother(g *GuestFacts) bool {

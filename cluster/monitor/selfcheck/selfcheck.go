@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -131,6 +132,9 @@ func (c *Check) look() []alarms.Trouble {
 		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
 	}
 	add(alarms.FilesShort, "descriptors", watch.Descriptors())
+	if err := c.p.Memory.Protect(); err != nil {
+		add(alarms.MemoryUnsafe, "guest memory", "no guest or replica can start here: "+strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
 	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
 	if reserved := c.p.Keepers.ReservedMemory(""); reserved > 0 {
 		add(alarms.MemoryShort, "memory for restarts", watch.ReadMemory("/proc").ShortOf(reserved))

@@ -18,6 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/guests/processors"
+	"github.com/pollux-ha/pollux/cluster/host/memguard"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/seal/notary"
 	"github.com/pollux-ha/pollux/console"
@@ -33,6 +34,8 @@ type Program struct {
 	Version string // what members tell each other
 	// HostCPU finds out what CPU this machine can give to guests. Without it guests have no CPU models.
 	HostCPU processors.Probe
+	// MemoryGuard protects guest memory on a host. Without it the host's settings are neither changed nor checked.
+	MemoryGuard *memguard.Guard
 	// notifySocket is that of the service manager; "": the environment names it.
 	notifySocket string
 }
@@ -44,7 +47,7 @@ func (p Program) RunHost(ctx context.Context, cfg *config.Config) error {
 
 // RunWitness runs the daemon of a witness until ctx ends: a voter that runs no guest.
 func (p Program) RunWitness(ctx context.Context, cfg *config.Config) error {
-	p.HostCPU = nil
+	p.HostCPU, p.MemoryGuard = nil, nil
 	return p.run(ctx, cfg, pki.RoleWitness)
 }
 
@@ -122,7 +125,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 	}
 	// The socket first: another daemon in the same run_dir is found out before anything is touched.
 	var d *daemon.Daemon
-	open := func() { d, err = daemon.Open(cfg, role, p.Version, p.HostCPU, log) }
+	open := func() { d, err = daemon.Open(cfg, role, p.Version, p.HostCPU, p.MemoryGuard, log) }
 	if waits != nil {
 		if failed := p.saying(cfg, role, waits, log, open); failed != nil || err != nil {
 			return errors.Join(advise(err), failed)

@@ -17,6 +17,8 @@ type Machine struct {
 	NoTun string
 	// MemoryFailure is vm.memory_failure_recovery, or empty where the kernel can't deal with damaged memory.
 	MemoryFailure string
+	// ZeroesPages says that the kernel's recovery replaces a damaged page of guest memory with zeros.
+	ZeroesPages bool
 }
 
 var (
@@ -39,11 +41,8 @@ func (m Machine) physical() report.Check {
 		"Use it for evaluation only. Two hosts on one physical server fail together, and nested virtualization is slow.")
 }
 
-// The oldest kernels with all that Pollux needs, and with damaged memory that is told and not read as zeros.
-var (
-	leastKernel  = [2]int{5, 7}
-	damageKernel = [2]int{5, 16}
-)
+// leastKernel is the oldest with all that Pollux needs.
+var leastKernel = [2]int{5, 7}
 
 func (m Machine) kernel() report.Check {
 	v, ok := release(m.Release)
@@ -52,12 +51,9 @@ func (m Machine) kernel() report.Check {
 		return askKernel.Warning(fmt.Sprintf("cannot parse the version %q", m.Release), "Use a distribution kernel, Linux 5.7 or later.")
 	case before(v, leastKernel) && enterprise(m.Release):
 		return askKernel.Warning(m.Release+", with distribution backports; its KVM capabilities are checked below",
-			"Prefer a newer release of the distribution: with this kernel, damaged memory reads as zeros and the guest continues with the wrong data.")
+			"Prefer a newer release of the distribution.")
 	case before(v, leastKernel):
 		return askKernel.Failed(m.Release+"; guests need Linux 5.7 or later", "Update the kernel, preferably to 6.1 or later.")
-	case before(v, damageKernel):
-		return askKernel.Warning(m.Release+"; before Linux 5.16, a damaged page of guest memory silently reads as zeros once",
-			"Update the kernel to Linux 5.16 or later, so that damaged memory is repaired from the replica.")
 	}
 	return askKernel.Passed(m.Release)
 }
@@ -76,6 +72,10 @@ func (m Machine) tun() report.Check {
 
 func (m Machine) recovery() report.Check {
 	const advice = "Use the distribution's standard kernel (Debian: linux-image-amd64, not -cloud-), and set vm.memory_failure_recovery = 1."
+	if m.ZeroesPages && m.MemoryFailure != "" {
+		return askRecovery.Warning("this kernel would replace damaged guest memory with zeros, so the daemon makes it panic instead (vm.memory_failure_recovery = 0)",
+			"Update the kernel, preferably to 6.1 or later, so that damaged memory is repaired from the replica without a failover.")
+	}
 	switch m.MemoryFailure {
 	case "":
 		if m.Hypervisor != "" {

@@ -27,7 +27,7 @@ type Memory struct {
 
 	Overcommit int // vm.overcommit_memory
 	SwapBytes  uint64
-	// SwapOff says that the daemon's control group uses no swap.
+	// SwapOff says that the daemon's control group uses no swap, or will once it runs.
 	SwapOff bool
 	// ReservedBytes are set aside as huge pages, and free.
 	ReservedBytes uint64
@@ -142,6 +142,6 @@ func (m Memory) swap() report.Check {
 	case m.SwapOff:
 		return askSwap.Passed(plain.Size(m.SwapBytes) + ", which guests do not use (memory.swap.max = 0)")
 	}
-	return askSwap.Warning(plain.Size(m.SwapBytes)+": replica memory is rarely read, so it is swapped out first, which delays failover",
-		"Add MemorySwapMax=0 to the [Service] section of the daemon's unit; guests inherit it.")
+	return askSwap.Failed(plain.Size(m.SwapBytes)+", which guests can't be kept out of, so none starts",
+		"Run swapoff -a and remove swap from /etc/fstab, or boot with cgroup v2 (systemd.unified_cgroup_hierarchy=1).")
 }

@@ -35,7 +35,7 @@ func TestMemory(t *testing.T) {
 		{"a broken module", with(func(m *Memory) { m.Errors = []edac.Errors{{Module: "B3", Corrected: 900, Uncorrected: 1}} }), []answer{{"failed memory.errors", "B3 (1)"}}},
 		{"a virtual machine", with(func(m *Memory) { noDriver(m); m.Hypervisor = "KVM" }), []answer{{"skipped memory.ecc", "underlying host"}}},
 		{"no overcommitment", with(func(m *Memory) { m.Overcommit = 2 }), []answer{{"warning memory.overcommit", "vm.overcommit_memory = 0"}}},
-		{"Debian's default partitions", with(func(m *Memory) { m.SwapBytes = 1 << 30 }), []answer{{"warning memory.swap", "MemorySwapMax=0"}}},
+		{"swap with cgroup v1", with(func(m *Memory) { m.SwapBytes = 1 << 30 }), []answer{{"failed memory.swap", "swapoff"}}},
 		{"swap that guests don't use", with(func(m *Memory) { m.SwapBytes, m.SwapOff = 1<<30, true }), nil},
 		{"two sockets", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, Balancing: true} }), nil},
 		{"two sockets, in a container", with(func(m *Memory) { m.NUMA = NUMA{Nodes: 2, Balancing: true, PolicyError: syscall.EPERM} }), []answer{{"warning memory.numa", "dirty pages"}}},

@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/cpuid/v2"
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/memguard"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/facts"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
 	"github.com/pollux-ha/pollux/vmm"
@@ -75,7 +76,7 @@ func (s system) identity(name, version string, p processors) report.Machine {
 func (s system) machine(hypervisor string) facts.Machine {
 	m := facts.Machine{
 		Release: s.text("proc/sys/kernel/osrelease"), Hypervisor: hypervisor,
-		MemoryFailure: s.text("proc/sys/vm/memory_failure_recovery"),
+		MemoryFailure: s.text("proc/sys/vm/memory_failure_recovery"), ZeroesPages: memguard.ZeroesDamagedPages(s.path()),
 	}
 	if err := unix.Access(s.path("dev/net/tun"), unix.R_OK|unix.W_OK); err != nil {
 		m.NoTun = err.Error()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/host/memguard"
 	"github.com/pollux-ha/pollux/fencing/edac"
 	"github.com/pollux-ha/pollux/internal/base/numa"
 	"github.com/pollux-ha/pollux/internal/tools/qualify/facts"
@@ -19,7 +20,7 @@ func (s system) memory(p processors, hypervisor, daemon string) (facts.Memory, e
 		ReservedBytes: uint64(s.number("proc/sys/vm/nr_hugepages")) * kib(info["Hugepagesize"]),
 		Vendor:        p.vendor, Hypervisor: hypervisor, NUMA: s.numa(),
 		Overcommit: int(s.number("proc/sys/vm/overcommit_memory")),
-		SwapOff:    daemon != "" && s.text("sys/fs/cgroup", daemon, "memory.swap.max") == "0",
+		SwapOff:    daemon == "" && memguard.CanPreventSwapping(s.path()) || daemon != "" && s.text("sys/fs/cgroup", daemon, "memory.swap.max") == "0",
 	}
 	if table, err := os.ReadFile(s.path("sys/firmware/dmi/tables/DMI")); err == nil {
 		m.Correction = correction(table)

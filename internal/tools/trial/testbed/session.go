@@ -18,7 +18,10 @@ import (
 const sessionVariable = "POLLUX_DEMO_SESSION"
 
 // InSession says whether this process is a session's first.
-func InSession() bool { return os.Getenv(sessionVariable) != "" && os.Getpid() == 1 }
+func InSession() bool { return BelowSession() && os.Getpid() == 1 }
+
+// BelowSession reports whether this is any process of a session.
+func BelowSession() bool { return os.Getenv(sessionVariable) != "" }
 
 // Isolate runs this program again with the same arguments, as the first process of a new session,
 // and returns its exit code. The session ends with this process, even if that is killed; when ctx

@@ -1,0 +1,32 @@
+package memguard
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// recovery is 0 if the kernel panics at an uncorrectable memory error. A kernel without the file never replaces a page.
+const recovery = "proc/sys/vm/memory_failure_recovery"
+
+// ZeroesDamagedPages reports whether the kernel, when it recovers from a memory error, removes the page from its shared memory file, which
+// then reads as zeros. The fix added shmem_error_remove_page to mm/shmem.c. It was reverted before 5.16, merged again later, and is
+// backported by distributions, so the symbol decides and not the version. Trying it would take a page of real memory out of use.
+func ZeroesDamagedPages(root string) bool {
+	major, _, _ := strings.Cut(read(root, "proc/sys/kernel/osrelease"), ".")
+	if n, _ := strconv.Atoi(major); n >= 6 {
+		return false
+	}
+	return !strings.Contains(read(root, "proc/kallsyms"), " shmem_error_remove_")
+}
+
+// preventZeroing makes such a kernel panic instead, so that guests fail over to an intact copy.
+func (g *Guard) preventZeroing() error {
+	if now := read(g.root, recovery); now == "" || now == "0" || !g.zeroes() {
+		return nil
+	}
+	if err := write("0", g.root, recovery); err != nil {
+		return fmt.Errorf("this kernel can replace damaged guest memory with zeros (%w): update it, or set vm.memory_failure_recovery = 0", err)
+	}
+	return nil
+}
