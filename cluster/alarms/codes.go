@@ -21,10 +21,11 @@ const (
 	BackupHost      = "backup-host"      // the host that the plan is pinned to has no copy of the guest
 	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
 
-	RestorePointDamaged = "restore-point-damaged" // a backup, snapshot or site copy has failed verification
-	RestorePointMissing = "restore-point-missing" // backups or site copies have disappeared
-	RetentionHold       = "retention-hold"        // no restore point is deleted, so storage fills up
-	RetentionReduced    = "retention-reduced"     // somebody has shortened a retention or released a hold
+	RestorePointUnreadable = "restore-point-unreadable" // its storage returns errors
+	RestorePointDamaged    = "restore-point-damaged"    // a backup, snapshot or site copy has failed verification
+	RestorePointMissing    = "restore-point-missing"    // backups or site copies have disappeared
+	RetentionHold          = "retention-hold"           // no restore point is deleted, so storage fills up
+	RetentionReduced       = "retention-reduced"        // somebody has shortened a retention or released a hold
 
 	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
@@ -137,10 +138,11 @@ var kinds = map[string]kind{
 	BackupHost:      {Careful, "a-backup-plans-host-has-no-copy"},
 	BackupUndeleted: {Careful, "a-backup-is-overdue-or-fails"},
 
-	RestorePointDamaged: {Careful, "a-restore-point-is-damaged"},
-	RestorePointMissing: {Careful, "a-restore-point-is-missing"},
-	RetentionHold:       {Careful, "retention-is-on-hold-or-was-reduced"},
-	RetentionReduced:    {Careful, "retention-is-on-hold-or-was-reduced"},
+	RestorePointUnreadable: {Careful, "a-restore-point-is-unreadable"},
+	RestorePointDamaged:    {Careful, "a-restore-point-is-damaged"},
+	RestorePointMissing:    {Careful, "a-restore-point-is-missing"},
+	RetentionHold:          {Careful, "retention-is-on-hold-or-was-reduced"},
+	RetentionReduced:       {Careful, "retention-is-on-hold-or-was-reduced"},
 
 	SnapshotMissed: {Careful, "a-scheduled-snapshot-is-not-made"},
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},

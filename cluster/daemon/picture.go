@@ -49,7 +49,7 @@ func (d *Daemon) present(hosts map[string]HostInfo) *picture.Picture {
 	}
 	p.Review = review.Of(d.node.Document(review.Kind, review.Name))
 	p.Sites = d.guests.Sites.Status(p.Now)
-	p.DamagedPoints, p.LostPoints = d.guests.Catalog.Faults()
+	p.DamagedPoints, p.LostPoints, p.UnreadablePoints = d.guests.Catalog.Faults()
 	p.Holds, p.RetentionNotices = d.guests.Catalog.Holds(), d.guests.Catalog.Notices()
 	p.Guests = d.PictureGuests(hosts)
 	for i := range p.Guests {

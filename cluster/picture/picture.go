@@ -53,8 +53,9 @@ type Picture struct {
 	// Forecast is what the loss of one more host would leave; nil: the cluster is a pair, or nothing can be said.
 	Forecast *placement.Forecast
 
-	DamagedPoints map[string][]restorepoint.Point // by guest, oldest first
-	LostPoints    map[string][]restorepoint.Point // likewise
+	UnreadablePoints map[string][]restorepoint.Point // by guest, oldest first
+	DamagedPoints    map[string][]restorepoint.Point // by guest, oldest first
+	LostPoints       map[string][]restorepoint.Point // likewise
 
 	Holds            []retention.Hold
 	RetentionNotices []retention.Notice

@@ -86,6 +86,10 @@ func showRestorePoints(w io.Writer, points []console.RestorePoint) {
 		switch p.Status {
 		case restorepoint.Damaged:
 			fmt.Fprintf(w, "%s: %s\n", p.ID, p.Damage)
+		case restorepoint.Unavailable:
+			if p.Unreadable != "" {
+				fmt.Fprintf(w, "%s: %s\n", p.ID, p.Unreadable)
+			}
 		case restorepoint.Locked:
 			fmt.Fprintf(w, "%s: %v\n", p.ID, encryption.MissingKey(p.MissingKey))
 		}

@@ -237,7 +237,7 @@ func inFolders[T any](ctx context.Context, t *attempt, do func(backups.Folders) 
 func series(folders []backups.Folder) []backupplan.Series {
 	all := make([]backupplan.Series, len(folders))
 	for i, f := range folders {
-		all[i] = backupplan.Series{Backups: f.Backups, Damaged: f.Damaged || f.Locked}
+		all[i] = backupplan.Series{Backups: f.Backups, Damaged: f.Damaged || f.Locked || f.Unreadable != nil}
 	}
 	return all
 }

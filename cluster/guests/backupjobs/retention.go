@@ -2,6 +2,7 @@ package backupjobs
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/retention"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // freshChains is how many of the newest chains are read again before a chain is deleted, which happens once per full
@@ -46,7 +48,7 @@ func expired(ctx context.Context, f backups.Folders, plan *backupplan.Posted, bl
 	if err != nil {
 		return nil, err
 	}
-	folders = slices.DeleteFunc(folders, func(f backups.Folder) bool { return f.Locked || !plan.Manages(f.Name) })
+	folders = slices.DeleteFunc(folders, func(f backups.Folder) bool { return f.Locked || f.Unreadable != nil || !plan.Manages(f.Name) })
 	chains := make([]backupplan.Chain, len(folders))
 	for i, s := range series(folders) {
 		chains[i].Series = s
@@ -77,7 +79,11 @@ decide:
 			if deletesChain && len(verified) < freshChains {
 				maxAge = 0
 			}
-			if chains[i].Damaged = f.VerifyOlder(ctx, folders[i].Name, maxAge) != nil; chains[i].Damaged {
+			err := f.VerifyOlder(ctx, folders[i].Name, maxAge)
+			if errors.Is(err, fsproxy.ErrUnavailable) { // counted as damaged, the chain could lose its place and be deleted
+				return nil, err
+			}
+			if chains[i].Damaged = err != nil; chains[i].Damaged {
 				continue decide
 			}
 			verified[i] = true

@@ -116,9 +116,9 @@ func (c *Catalog) Backups(a *pact.Assignment) []restorepoint.Point {
 	return points
 }
 
-// Faults returns the damaged and the lost points of existing guests, and such site copies, by guest.
-func (c *Catalog) Faults() (damaged, lost map[string][]restorepoint.Point) {
-	damaged, lost = map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}
+// Faults returns the damaged, lost and unreadable points of existing guests, and such site copies, by guest.
+func (c *Catalog) Faults() (damaged, lost, unreadable map[string][]restorepoint.Point) {
+	damaged, lost, unreadable = map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}
 	for guest, pages := range c.pages() {
 		if !slices.ContainsFunc(pages, func(p page) bool { return p.faulty }) {
 			continue
@@ -130,10 +130,12 @@ func (c *Catalog) Faults() (damaged, lost map[string][]restorepoint.Point) {
 		for _, p := range points {
 			if p.Status == restorepoint.Damaged {
 				damaged[guest] = append(damaged[guest], p)
+			} else if p.Status == restorepoint.Unavailable && p.Unreadable != "" {
+				unreadable[guest] = append(unreadable[guest], p)
 			}
 		}
 	}
-	return damaged, lost
+	return damaged, lost, unreadable
 }
 
 // monitored is Judge for the points that can raise alarms.

@@ -51,7 +51,7 @@ type pageBody struct {
 type page struct {
 	board.Document
 	points  []restorepoint.Point // shared, read-only
-	faulty  bool                 // a point is damaged or missing
+	faulty  bool                 // a point is damaged, missing or unreadable
 	backups uint32               // checksum of the IDs of its points other than snapshots
 }
 
@@ -70,7 +70,7 @@ func decodePage(d board.Document) (p page) {
 		return page{}
 	}
 	for _, point := range p.points {
-		if p.faulty = p.faulty || !point.Intact(); point.Name == "" {
+		if p.faulty = p.faulty || !point.Intact() || point.Unreadable != ""; point.Name == "" {
 			p.backups ^= crc32.ChecksumIEEE([]byte(point.ID))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
+	"github.com/pollux-ha/pollux/internal/base/plain"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 	"github.com/pollux-ha/pollux/internal/base/tasks"
 )
@@ -29,6 +30,7 @@ const (
 	scanTurn = 2 * time.Second
 	// stallTimeout is how long a file system may make no progress.
 	stallTimeout = time.Minute
+	errorBytes   = 300
 )
 
 // Run keeps this host's points listed and verified until ctx ends.
@@ -201,6 +203,9 @@ func (c *Catalog) Import(ctx context.Context, guest, dir string) error {
 	if i := slices.IndexFunc(found, func(p restorepoint.Point) bool { return p.MissingKey != "" }); i >= 0 && err == nil {
 		err = fmt.Errorf("%w: not all backups can be listed: %w", refusal.ErrRefused, encryption.MissingKey(found[i].MissingKey))
 	}
+	if why := backups.Unreadable(found); why != nil && err == nil {
+		err = refusal.Errorf("not all backups can be listed: %w", why)
+	}
 	return err
 }
 
@@ -225,7 +230,7 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	a, exists := c.p.Node.Guest(guest)
 	owner := c.Owner(a)
 	adopt := func(p restorepoint.Point) bool {
-		if p.MissingKey != "" { // its ID and its owner are unknown
+		if p.MissingKey != "" || p.Unreadable != "" { // its ID and its owner may be unknown
 			return false
 		}
 		incomplete := p.Damage != "" && !p.Suspect() && p.Verified.IsZero() // it may be in the middle of being renamed or deleted
@@ -236,8 +241,9 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 		now := c.p.Config.Now()
 		for _, l := range locations() {
 			found, err := c.scan(ctx, l)
-			if unmounted := errors.Is(err, fsproxy.ErrUnmounted); ctx.Err() == nil && (unmounted || !errors.Is(err, fsproxy.ErrUnavailable)) {
-				points = restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Unmounted: unmounted, Adopt: adopt}.Apply(points, now)
+			scan := restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Unmounted: errors.Is(err, fsproxy.ErrUnmounted), Adopt: adopt}
+			if scan.Unreadable = unreadable(err); ctx.Err() == nil {
+				points = scan.Apply(points, now)
 			}
 		}
 		registered := c.registered(guest)
@@ -246,6 +252,14 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 		})
 		return restorepoint.Expire(points, c.isMember, now)
 	})
+}
+
+// unreadable returns the text of an error that makes points Unreadable, or "".
+func unreadable(err error) string {
+	if !backups.IsUnreadable(err) || errors.Is(err, fsproxy.ErrUnmounted) {
+		return ""
+	}
+	return plain.Short(err.Error(), errorBytes)
 }
 
 func (c *Catalog) open(ctx context.Context, l Location) (fsproxy.Dir, error) {
@@ -274,7 +288,7 @@ func (c *Catalog) read(ctx context.Context, l Location, do reader) ([]restorepoi
 	points, err := tasks.UnlessHung(ctx, func() ([]restorepoint.Point, error) {
 		defer close(returned)
 		defer stall.Stop()
-		dir, err := c.open(ctx, l)
+		dir, err := backups.Retry(func() (fsproxy.Dir, error) { return c.open(ctx, l) })
 		if err != nil {
 			return nil, err
 		}

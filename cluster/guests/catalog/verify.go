@@ -19,18 +19,30 @@ import (
 
 // verifyLoop reads back the points that are due, one directory at a time.
 func (c *Catalog) verifyLoop(ctx context.Context) {
-	failed := map[Location]time.Time{} // directories in which a point is still due after an attempt
-	for c.wait(ctx, c.wakeVerify, time.Minute) {
-		maps.DeleteFunc(failed, func(_ Location, at time.Time) bool { return time.Since(at) > scanInterval })
-		for _, due := range c.due() {
+	type backoff struct {
+		until time.Time
+		pause time.Duration
+	}
+	failed := map[Location]backoff{} // directories in which a point is still due after an attempt
+	for interval := time.Minute; c.wait(ctx, c.wakeVerify, interval); {
+		all := c.due()
+		maps.DeleteFunc(failed, func(l Location, _ backoff) bool { return !slices.Contains(all, l) })
+		for _, due := range all {
 			l := c.location(due.Guest, due.Directory)
-			if _, recently := failed[due]; recently || l.Busy || ctx.Err() != nil {
+			if time.Now().Before(failed[due].until) || l.Busy || ctx.Err() != nil {
 				continue
 			}
 			if err := c.verify(ctx, l); err != nil {
-				failed[due] = time.Now()
+				pause := scanInterval
+				if backups.IsUnreadable(err) {
+					pause = min(max(2*failed[due].pause, pollInterval), scanInterval)
+				}
+				failed[due] = backoff{time.Now().Add(pause), pause}
 				c.p.Log.Debug("verify restore points", zap.String("path", l.Directory), zap.Error(err))
 			}
+		}
+		if interval = time.Minute; len(failed) > 0 {
+			interval = pollInterval
 		}
 	}
 }
@@ -80,25 +92,32 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 		}
 		return backups.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.p.Keyring.Keys())
 	})
-	if err != nil {
+	outage := unreadable(err)
+	if err != nil && (outage == "" || ctx.Err() != nil) {
 		return err
 	}
-	byID, now := map[string]restorepoint.Point{}, time.Now().UTC()
+	byID, failures, now := map[string]restorepoint.Point{}, map[int]string{}, time.Now().UTC()
 	for _, r := range results {
-		if r.MissingKey == "" {
+		if failures[r.Number] = r.Unreadable; r.MissingKey == "" { // without a header its ID is unknown
 			byID[r.ID] = r
 		}
 	}
-	return c.updateAndReport(ctx, l.Guest, func(points []restorepoint.Point) []restorepoint.Point {
+	return cmp.Or(c.updateAndReport(ctx, l.Guest, func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
-			if r, read := byID[p.ID]; read {
-				points[i].Verified, points[i].Damage = cmp.Or(r.Verified, now), r.Damage
-			} else if p.Directory == l.Directory && p.Damage != "" { // its headers are still unreadable
-				points[i].Verified = now
+			here := p.Directory == l.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name)
+			switch r, read := byID[p.ID]; {
+			case outage != "" || failures[p.Number] != "":
+				if here {
+					points[i].Unreadable = cmp.Or(outage, failures[p.Number])
+				}
+			case read:
+				points[i].Verified, points[i].Damage, points[i].Unreadable = cmp.Or(r.Verified, now), r.Damage, ""
+			case p.Directory == l.Directory && p.Damage != "": // its headers are still damaged
+				points[i].Verified, points[i].Unreadable = now, ""
 			}
 		}
 		return points
-	})
+	}), err, backups.Unreadable(results))
 }
 
 // updateAndReport is Update, and reports the first newly damaged point of each directory, and the newest newly lost one.

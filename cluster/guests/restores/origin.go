@@ -72,7 +72,7 @@ func (o *opened) copyTo(ctx context.Context, j *job, set *backups.Set) error {
 	return o.each(j, o.Description.Spec, func(i int, disk backups.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
 }
 
-// reportDamage marks a restore point as damaged if reading it has failed.
+// reportDamage marks a restore point as damaged if reading it has found damage.
 func (d *Desk) reportDamage(ctx context.Context, guest string, o *opened) {
 	if o.recordDamage != nil && o.recordDamage() {
 		d.p.Catalog.Publish(ctx, guest, o.path)
@@ -146,7 +146,7 @@ func (d *Desk) open(from Origin) (*opened, error) {
 func (d *Desk) openByName(from Origin) (*opened, error) {
 	switch {
 	case from.Directory != "":
-		dir, err := d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory)
+		dir, err := backups.Retry(func() (*fsproxy.Remote, error) { return d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory) })
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}

@@ -229,12 +229,13 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 // send brings a backup to the site, after those of its series that the site lacks.
 func (l *line) send(ctx context.Context, task *operators.Task, guest string, b *backupplan.Backup) (err error) {
 	gone := func(err error) error {
+		if backups.IsUnreadable(err) {
+			return err
+		}
 		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.p.Config.Name, errGone, err)
 	}
 	dir, err := l.p.Config.OpenTarget(ctx, b.Directory)
-	if errors.Is(err, fsproxy.ErrUnavailable) {
-		return err
-	} else if err != nil {
+	if err != nil {
 		return gone(err)
 	}
 	defer dir.Close()

@@ -93,6 +93,8 @@ type check struct {
 	done, total int64
 	// maxAge is how old a recorded verification may be to stand in for reading an image.
 	maxAge time.Duration
+	// outage says that an image was unreadable despite retries. The others get none: there may be hundreds.
+	outage bool
 }
 
 // all reads the images of a directory.
@@ -114,11 +116,12 @@ func (c *check) expect(name string) {
 type checkedImage struct {
 	Checked
 	head
-	parent    string
-	encrypted bool
-	depth     int // so many images it consists of
-	fileBytes int64
-	verified  time.Time // the oldest verification among them
+	parent     string
+	encrypted  bool
+	unreadable bool // Error is no sign of damage
+	depth      int  // so many images it consists of
+	fileBytes  int64
+	verified   time.Time // the oldest verification among them
 }
 
 // image reads an image, after those that it builds on.
@@ -128,12 +131,14 @@ func (c *check) image(name string) *checkedImage {
 	}
 	r := &checkedImage{Checked: Checked{File: name}}
 	c.known[name] = r
-	i, err := openImage(c.dir, name, c.keys)
+	i := &image{name: name, retry: Retrier{noWait: c.outage}}
+	err := i.openIn(c.dir, c.keys)
 	if err == nil {
 		defer i.file.Close()
 		r.head, r.parent, r.encrypted, r.fileBytes = i.head, i.parent, i.key != "", i.fileBytes
 		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.parent
 		r.depth, err = c.base(i)
+		i.retry.noWait = c.outage
 		err = cmp.Or(c.data(i, r), err)
 		if parent := c.known[i.parent]; parent != nil {
 			r.verified, r.encrypted = earlier(r.verified, parent.verified), r.encrypted && parent.encrypted
@@ -141,6 +146,8 @@ func (c *check) image(name string) *checkedImage {
 	}
 	if err != nil {
 		r.Error, r.MissingKey = strings.TrimPrefix(err.Error(), name+": "), string(encryption.Missing(err))
+		r.unreadable = IsUnreadable(err)
+		c.outage = c.outage || errors.Is(err, fsproxy.ErrUnavailable)
 	}
 	c.order = append(c.order, name)
 	return r
@@ -162,7 +169,7 @@ func (c *check) data(i *image, r *checkedImage) error {
 			c.tell(c.done, max(c.done, c.total))
 		}
 	})
-	if c.ctx.Err() == nil {
+	if c.ctx.Err() == nil && (err == nil || IsDamage(err)) {
 		r.verified = recordVerification(c.dir, i, err).Time
 	}
 	return err
@@ -183,6 +190,8 @@ func (c *check) base(i *image) (depth int, err error) {
 	switch depth = b.depth + 1; {
 	case b.MissingKey != "":
 		err = encryption.MissingKey(b.MissingKey)
+	case b.unreadable:
+		err = fmt.Errorf("it depends on %s: %w", i.parent, fsproxy.ErrUnavailable)
 	case b.Error != "":
 		err = fmt.Errorf("it depends on %s, which is unusable", i.parent)
 	case b.root != i.of:

@@ -18,11 +18,23 @@ const encryptedSuffix = ".age"
 // IsEncryptedName reports whether a file is named like an encrypted image.
 func IsEncryptedName(name string) bool { return strings.HasSuffix(name, suffix+encryptedSuffix) }
 
-// stored returns the name of the file that holds an image: the encrypted one, if that exists.
-func stored(dir fsproxy.Dir, name string) string {
-	if _, err := dir.Lstat(name + encryptedSuffix); err == nil && name != "" {
-		return name + encryptedSuffix
+// locate returns the name of the file that holds an image: the encrypted one, if that exists.
+func locate(dir fsproxy.Dir, name string) (string, error) {
+	if name == "" {
+		return "", nil
 	}
+	switch _, err := dir.Lstat(name + encryptedSuffix); {
+	case err == nil:
+		return name + encryptedSuffix, nil
+	case IsUnreadable(err):
+		return name + encryptedSuffix, err
+	}
+	return name, nil
+}
+
+// stored is locate with retries. If the storage keeps failing, so does the use of the name.
+func stored(dir fsproxy.Dir, name string) string {
+	name, _ = Retry(func() (string, error) { return locate(dir, name) })
 	return name
 }
 

@@ -50,8 +50,10 @@ type Folder struct {
 	Backups int // that have all their images, with all that these build on
 	Damaged bool
 	Locked  bool // an encryption key is missing, so it is neither continued, counted nor deleted
-	number  int
-	whole   map[int]bool // of those Backups, by their numbers
+	// Unreadable is the storage's error for one of its images. The same applies then.
+	Unreadable error
+	number     int
+	whole      map[int]bool // of those Backups, by their numbers
 }
 
 // Folders are those of an owner in a directory.
@@ -82,12 +84,16 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		var damage error
 		folder.whole, damage, err = f.check(ctx, dir, Never)
 		folder.Backups = len(folder.whole)
-		_, unmarked := dir.Lstat(damagedFile)
-		dir.Close()
-		if folder.Locked = encryption.Missing(err) != ""; err != nil && !folder.Locked {
+		_, unmarked := Retry(func() (fs.FileInfo, error) { return dir.Lstat(damagedFile) })
+		if dir.Close(); err == nil && !errors.Is(unmarked, fs.ErrNotExist) {
+			err = unmarked
+		}
+		if folder.Locked = encryption.Missing(err) != ""; errors.As(err, new(unreadableImage)) {
+			folder.Unreadable = err
+		} else if err != nil && !folder.Locked {
 			return nil, fmt.Errorf("%s: %w", e.Name(), cause(err))
 		}
-		folder.Damaged = damage != nil || !errors.Is(unmarked, fs.ErrNotExist)
+		folder.Damaged = damage != nil || unmarked == nil
 		all = append(all, folder)
 	}
 	slices.SortStableFunc(all, func(a, b Folder) int { return cmp.Compare(a.number, b.number) })
@@ -96,7 +102,24 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 
 // Points lists the backups in a folder by number. It reads no data of disks.
 func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point, error) {
-	return f.points(ctx, name, Never)
+	points, err := f.points(ctx, name, Never)
+	return points, cmp.Or(err, Unreadable(points))
+}
+
+// unreadableImage names an image that the storage did not deliver, and the reason.
+type unreadableImage string
+
+func (e unreadableImage) Error() string { return string(e) }
+func (unreadableImage) Unwrap() error   { return fsproxy.ErrUnavailable }
+
+// Unreadable returns an error if one of the points is.
+func Unreadable(points []restorepoint.Point) error {
+	for _, p := range points {
+		if p.Unreadable != "" {
+			return unreadableImage(p.Unreadable)
+		}
+	}
+	return nil
 }
 
 var errNotOurs = errors.New("the folder does not belong to this plan")
@@ -164,6 +187,9 @@ func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duratio
 			return nil, nil, encryption.MissingKey(id)
 		}
 		why := c.known[file.name].Error
+		if c.known[file.name].unreadable {
+			return nil, nil, cmp.Or(dir.Err(), error(unreadableImage(file.name+": "+why)))
+		}
 		was, seen := good[file.number]
 		good[file.number] = why == "" && (was || !seen)
 		if why != "" && damage == nil {

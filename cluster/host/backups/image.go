@@ -34,23 +34,34 @@ type image struct {
 	key       encryption.PublicKey // "": the file is not encrypted
 	parent    string               // the file of head.before
 	fileBytes int64
-	damage    error // the last read error or checksum mismatch
+	retry     Retrier
+	damage    error // the last bad sector or checksum mismatch
 }
 
 // openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
 func openImage(dir fsproxy.Dir, name string, keys encryption.Keys) (*image, error) {
-	// A pipe would have the opening wait for somebody who writes.
-	f, err := dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err != nil {
+	i := &image{name: name}
+	if err := i.openIn(dir, keys); err != nil {
 		return nil, err
 	}
-	i := &image{name: name, file: f, at: -1}
-	if err := i.open(keys); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	i.parent = stored(dir, i.before)
 	return i, nil
+}
+
+func (i *image) openIn(dir fsproxy.Dir, keys encryption.Keys) (err error) {
+	metadata := &Retrier{noWait: i.retry.noWait}
+	// A pipe would have the opening wait for somebody who writes.
+	if i.file, err = retryWith(metadata, func() (fsproxy.File, error) { return dir.OpenFile(i.name, os.O_RDONLY|unix.O_NONBLOCK, 0) }); err != nil {
+		return err
+	}
+	i.at, i.retry.File = -1, i.file
+	if err = i.retry.Do(func() error { return i.open(keys) }); err == nil {
+		i.parent, err = retryWith(metadata, func() (string, error) { return locate(dir, i.before) })
+	}
+	if err != nil {
+		i.file.Close()
+		return fmt.Errorf("%s: %w", i.name, err)
+	}
+	return nil
 }
 
 func (i *image) open(keys encryption.Keys) error {
@@ -129,13 +140,18 @@ func (i *image) table(part int) (*table, error) {
 	}
 	i.at = -1
 	at := int64(i.begin[part] & place)
-	if err := i.read(i.now[:], at); err != nil {
-		i.damage = fmt.Errorf("%s: %w", i.name, err)
-		return nil, i.damage
-	}
-	if digest(sha256.Sum256(i.now[:])) != i.sums[part] {
-		i.damage = fmt.Errorf("%s: %w: checksum mismatch in the table at byte %d", i.name, ErrDamaged, at)
-		return nil, i.damage
+	err := i.retry.Do(func() error {
+		err := i.read(i.now[:], at)
+		if err == nil && digest(sha256.Sum256(i.now[:])) != i.sums[part] {
+			err = fmt.Errorf("%w: checksum mismatch in the table at byte %d", ErrDamaged, at)
+		}
+		return err
+	})
+	if err != nil {
+		if err = fmt.Errorf("%s: %w", i.name, err); IsDamage(err) {
+			i.damage = err
+		}
+		return nil, err
 	}
 	i.at = part
 	return i.now, nil
@@ -168,7 +184,7 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 			giveWay()
 		}
 	}
-	return i.verifyUnused()
+	return i.retry.Do(i.verifyUnused)
 }
 
 // Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is a Source.

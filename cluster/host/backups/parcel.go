@@ -155,6 +155,9 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 		if folders[k].Locked {
 			return nil, fmt.Errorf("%s %w", folders[k].Name, ErrLocked)
 		}
+		if err := folders[k].Unreadable; err != nil {
+			return nil, err
+		}
 		for d.folder = folders[k].Name; folders[k].whole[d.Has+1]; {
 			d.Has++
 		}
@@ -294,8 +297,10 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 		return "", fmt.Errorf("%w: it is not what was announced", ErrDamaged)
 	case json.Unmarshal([]byte(i.about), new(Description)) != nil:
 		return "", fmt.Errorf("%w: it does not contain the guest's configuration", ErrDamaged)
-	case i.before != "" && !f.isBase(d, p, i):
-		return "", fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
+	case i.before != "":
+		if err := f.checkBase(d, p, i); err != nil {
+			return "", err
+		}
 	}
 	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
 	// Tables that name the same cluster again and again could have us read for days.
@@ -313,15 +318,17 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 	return i.about, err
 }
 
-// isBase says whether an image builds on one of its disk in a whole backup of its series.
-func (f Folders) isBase(d *Delivery, p Piece, i *image) bool {
+// checkBase returns an error unless an image builds on one of its disk in a whole backup of its series.
+func (f Folders) checkBase(d *Delivery, p Piece, i *image) error {
 	for before := (Parcel{Guest: d.Guest, Number: d.Has}); before.Number > 0; before.Number-- {
 		if before.File(p) == i.before {
-			named, _ := f.named(&Delivery{Parcel: before, folder: d.folder}, Piece{Disk: p.Disk, Sum: hex.EncodeToString(i.of[:])})
-			return named
+			named, err := f.named(&Delivery{Parcel: before, folder: d.folder}, Piece{Disk: p.Disk, Sum: hex.EncodeToString(i.of[:])})
+			if named || IsUnreadable(err) {
+				return err
+			}
 		}
 	}
-	return false
+	return fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
 }
 
 // Admit gives the images of an inspected delivery their names. If it breaks off, the same parcel can be expected, inspected and admitted again.

@@ -30,6 +30,9 @@ func (f Folders) Copies(ctx context.Context, maxAge map[string]time.Duration) (a
 			age = Never
 		}
 		found, err := f.points(ctx, folder.Name, age)
+		if err == nil && verify {
+			err = Unreadable(found)
+		}
 		if err != nil {
 			return nil, err
 		}

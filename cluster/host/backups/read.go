@@ -32,8 +32,8 @@ func (c *Chain) clusterMap(part int) *clusterMap {
 	if k := slices.IndexFunc(c.maps, func(m *clusterMap) bool { return m.part == part }); k >= 0 {
 		m = c.maps[k]
 		c.maps = slices.Delete(c.maps, k, k+1)
-	} else {
-		m = c.mergeTables(part)
+	} else if m = c.mergeTables(part); IsUnreadable(m.err) {
+		return m // the next read tries again
 	}
 	c.maps = slices.Insert(c.maps[:min(len(c.maps), cachedMaps-1)], 0, m)
 	return m
@@ -76,9 +76,11 @@ func (c *Chain) readClusters(n int64, to []byte) error {
 		switch data := to[:count*ClusterBytes]; {
 		case first.image != nil:
 			if err := first.image.readData(run[:count], data); err != nil {
-				c.mu.Lock()
-				first.image.damage = err
-				c.mu.Unlock()
+				if IsDamage(err) {
+					c.mu.Lock()
+					first.image.damage = err
+					c.mu.Unlock()
+				}
 				return err
 			}
 		case first.offset == unknownOffset && m.err != nil:
@@ -93,13 +95,19 @@ func (c *Chain) readClusters(n int64, to []byte) error {
 
 // readData reads and verifies consecutive clusters of the file. It is safe for concurrent use.
 func (i *image) readData(run []location, to []byte) error {
-	if err := i.read(to, run[0].offset); err != nil {
-		return fmt.Errorf("%s: %w", i.name, err)
-	}
-	for k, l := range run {
-		if sumOf(to[k*ClusterBytes:][:ClusterBytes]) != l.sum {
-			return fmt.Errorf("%s: %w: checksum mismatch in the data at byte %d", i.name, ErrDamaged, l.offset)
+	err := i.retry.Do(func() error {
+		if err := i.read(to, run[0].offset); err != nil {
+			return err
 		}
+		for k, l := range run {
+			if sumOf(to[k*ClusterBytes:][:ClusterBytes]) != l.sum {
+				return fmt.Errorf("%w: checksum mismatch in the data at byte %d", ErrDamaged, l.offset)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", i.name, err)
 	}
 	return nil
 }

@@ -87,6 +87,8 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		switch {
 		case i.MissingKey != "":
 			p.MissingKey = i.MissingKey
+		case i.unreadable:
+			p.Unreadable = plain.Short(f.name+": "+i.Error, damageMax)
 		case p.Damage != "":
 		case i.Error != "":
 			p.Damage = plain.Short(f.name+": "+i.Error, damageMax)
@@ -111,7 +113,7 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
 	}
 	p.UUID, p.Capture, p.Hardware.MemoryBytes, p.Hardware.CPUs = d.UUID, d.Capture, d.Spec.MemoryBytes, d.Spec.CPUs
-	if p.MissingKey != "" && p.Time.IsZero() {
+	if (p.MissingKey != "" || p.Unreadable != "") && p.Time.IsZero() {
 		if info, err := c.dir.Lstat(files[0].name); err == nil {
 			p.Time = info.ModTime().UTC()
 		}

@@ -155,7 +155,7 @@ type found struct {
 }
 
 func list(dir fsproxy.Dir) (all []found, err error) {
-	files, err := fs.ReadDir(dir.FS(), ".")
+	files, err := Retry(func() ([]fs.DirEntry, error) { return fs.ReadDir(dir.FS(), ".") })
 	if err != nil {
 		return nil, err
 	}

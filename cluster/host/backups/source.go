@@ -53,7 +53,11 @@ func DataBytes(ctx context.Context, s Source) (n int64, err error) {
 type Raw struct {
 	File  fsproxy.File // nil: the disk has nothing but zeros
 	Bytes int64        // behind the end of the file there are zeros
+	Retry *Retrier     // nil: a failed read is not repeated
 }
+
+// StoredRaw is a Raw for a file of a restore point, whose failed reads are retried.
+func StoredRaw(f fsproxy.File, size int64) Raw { return Raw{f, size, &Retrier{File: f}} }
 
 // Local returns the file if it is open in this process, or nil.
 func (r Raw) Local() *os.File {
@@ -66,6 +70,9 @@ func (r Raw) Size() int64 { return r.Bytes }
 
 // ReadAt reads from the disk.
 func (r Raw) ReadAt(p []byte, off int64) (int, error) {
+	if r.Retry != nil {
+		return retryWith(r.Retry, func() (int, error) { return Raw{File: r.File}.ReadAt(p, off) })
+	}
 	n, err := r.File.ReadAt(p, off)
 	if errors.Is(err, io.EOF) {
 		clear(p[n:])

@@ -104,7 +104,7 @@ func OpenWhole(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) 
 	}
 	w := &Whole{Number: number, Disks: map[string]*Chain{}}
 	if err := w.open(dir, all[number], keys); err != nil {
-		if w.Close(); encryption.Missing(err) != "" {
+		if w.Close(); encryption.Missing(err) != "" || IsUnreadable(err) {
 			return nil, err
 		}
 		return nil, fmt.Errorf("backup %d is unusable; `pollux disk check` lists the usable ones: %w", number, err)

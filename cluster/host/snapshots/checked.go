@@ -22,7 +22,7 @@ func (r *Reflink) Checked(disk string) (backups.Source, error) {
 		if info.Size() != roundUp(r.Disks[disk].Bytes)/blockBytes*sumBytes {
 			return nil, fmt.Errorf("%s: %w: its checksum file has the wrong size", r.file(disk), backups.ErrDamaged)
 		}
-		return checkedDisk{r.file(disk), r.Disks[disk], backups.Raw{File: f, Bytes: info.Size()}}, nil
+		return checkedDisk{r.file(disk), r.Disks[disk], backups.StoredRaw(f, info.Size())}, nil
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case r.touched:

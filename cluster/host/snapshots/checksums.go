@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
@@ -50,25 +51,49 @@ func (d *diskCheck) store(offset int64, sums []byte) error {
 	return err
 }
 
+// compare reads the blocks again before it reports a mismatch.
 func (d *diskCheck) compare(offset int64, sums []byte) error {
 	want := make([]byte, len(sums))
-	if _, err := d.sums.ReadAt(want, offset/blockBytes*sumBytes); err != nil || !bytes.Equal(want, sums) {
-		return d.damaged(offset, "the data does not match its checksum")
+	if _, err := backups.StoredRaw(d.sums, d.sumsSize()).ReadAt(want, offset/blockBytes*sumBytes); err != nil {
+		return d.failed(offset, err)
 	}
-	return nil
+	if bytes.Equal(want, sums) {
+		return nil
+	}
+	again, err := d.readSums(offset, d.buffer[:len(sums)/sumBytes*blockBytes])
+	if err == nil && !bytes.Equal(want, again) {
+		err = d.damaged(offset, "the data does not match its checksum")
+	}
+	return err
 }
 
-// readRange reads from a block boundary on, without filling the page cache.
+// failed locates a read error that is damage.
+func (d *diskCheck) failed(offset int64, err error) error {
+	if backups.IsDamage(err) {
+		return d.damaged(offset, strings.TrimPrefix(err.Error(), backups.ErrDamaged.Error()+": "))
+	}
+	return err
+}
+
+// readSums reads blocks into data, without filling the page cache, and returns their checksums.
+func (d *diskCheck) readSums(offset int64, data []byte) (sums []byte, err error) {
+	if _, err := d.disk.ReadAt(data, offset); err != nil {
+		return nil, d.failed(offset, err)
+	}
+	fsproxy.Fadvise(d.disk.File, 0, offset+int64(len(data)), unix.FADV_DONTNEED)
+	for block := range slices.Chunk(data, blockBytes) {
+		sums = binary.LittleEndian.AppendUint64(sums, xxh3.Hash(block)^zeroHash)
+	}
+	return sums, nil
+}
+
+// readRange reads from a block boundary on.
 func (d *diskCheck) readRange(offset, end int64, use useSums) error {
 	for end = roundUp(min(end, d.disk.Bytes)); offset < end && d.ctx.Err() == nil; offset += readBytes {
 		data := d.buffer[:min(readBytes, end-offset)]
-		if _, err := d.disk.ReadAt(data, offset); err != nil {
-			return d.damaged(offset, err.Error())
-		}
-		fsproxy.Fadvise(d.disk.File, 0, offset+int64(len(data)), unix.FADV_DONTNEED)
-		var sums []byte
-		for block := range slices.Chunk(data, blockBytes) {
-			sums = binary.LittleEndian.AppendUint64(sums, xxh3.Hash(block)^zeroHash)
+		sums, err := d.readSums(offset, data)
+		if err != nil {
+			return err
 		}
 		if err := use(offset, sums); err != nil {
 			return err
@@ -99,7 +124,7 @@ func (d *diskCheck) readAll(use useSums) error {
 // compareAll compares all data with the checksums. It counts both, to notice data that has become a hole.
 func (d *diskCheck) compareAll() error {
 	missing := 0
-	err := backups.Walk(d.ctx, backups.Raw{File: d.sums, Bytes: d.sumsSize()}, func(sums []byte, _ int64) error {
+	err := backups.Walk(d.ctx, backups.StoredRaw(d.sums, d.sumsSize()), func(sums []byte, _ int64) error {
 		missing += countNonZero(sums)
 		return nil
 	}, func(int64) { d.progress(0, d.disk.Bytes) })

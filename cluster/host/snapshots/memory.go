@@ -10,9 +10,12 @@ import (
 	"path/filepath"
 
 	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/internal/base/durable"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/internal/base/fsproxy"
 )
 
 // Only a guest's process reads the image of a memory, and checks it. The sum beside it tells of damage before a revert has given anything up.
@@ -95,21 +98,23 @@ func (m *Memory) Restore(ctx context.Context, to io.Writer, keys encryption.Keys
 	return m.CopyTo(ctx, to, progress)
 }
 
+var errMemoryDamaged = errors.New("its file is damaged")
+
 // CopyTo copies all of it, and fails if that is not what was written.
 func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all int64)) error {
 	const piece = 1 << 20
-	sum, buf := xxh3.New(), make([]byte, piece)
+	sum, buf, file := xxh3.New(), make([]byte, piece), backups.StoredRaw(m.file, m.Bytes)
 	for at := int64(0); at < m.Bytes; at += piece {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if _, err := io.CopyBuffer(io.MultiWriter(to, sum), io.NewSectionReader(m.file, at, piece), buf); err != nil {
+		if _, err := io.CopyBuffer(io.MultiWriter(to, sum), io.NewSectionReader(file, at, min(piece, m.Bytes-at)), buf); err != nil {
 			return err
 		}
 		tell(min(at+piece, m.Bytes), m.Bytes)
 	}
 	if !bytes.Equal(sumText(sum), m.sum) {
-		return errors.New("its file is damaged")
+		return errMemoryDamaged
 	}
 	return nil
 }
@@ -122,14 +127,19 @@ const damageFile = "memory.damaged"
 
 // VerifyMemory reads back the memory image of a snapshot, and records the result for MemoryDamage.
 func VerifyMemory(ctx context.Context, dir string, progress func(done, all int64)) error {
-	m, err := OpenMemory(dir)
+	m, err := backups.Retry(func() (*Memory, error) { return OpenMemory(dir) })
 	if err == nil {
 		defer m.Close()
-		err = m.CopyTo(ctx, io.Discard, progress)
+		if err = m.CopyTo(ctx, io.Discard, progress); errors.Is(err, errMemoryDamaged) { // only a repeatable mismatch counts
+			fsproxy.Fadvise(m.file, 0, 0, unix.FADV_DONTNEED)
+			err = m.CopyTo(ctx, io.Discard, progress)
+		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case backups.IsUnreadable(err):
+		return err
 	case err == nil:
 		return os.RemoveAll(filepath.Join(dir, damageFile))
 	}

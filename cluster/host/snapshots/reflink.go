@@ -74,7 +74,7 @@ func WriteManifest(dir, guest string, d backups.Description) error {
 
 // IsReflink reports whether a directory holds a reflink snapshot.
 func IsReflink(dir fsproxy.Dir) bool {
-	_, err := dir.Lstat(manifestFile)
+	_, err := backups.Retry(func() (fs.FileInfo, error) { return dir.Lstat(manifestFile) })
 	return err == nil
 }
 
@@ -102,7 +102,9 @@ func OpenReflink(dir fsproxy.Dir, guest string) (*Reflink, error) {
 var errOtherGuest = errors.New("the snapshot belongs to another guest")
 
 func (r *Reflink) open(guest string) error {
-	if err := r.readJSON(manifestFile, &r.manifest); err != nil {
+	if err := r.readJSON(manifestFile, &r.manifest); backups.IsUnreadable(err) {
+		return fmt.Errorf("%s: %w", manifestFile, err)
+	} else if err != nil {
 		return fmt.Errorf("%s: %w: %w", manifestFile, backups.ErrDamaged, err)
 	}
 	if guest != "" && guest != r.Guest {
@@ -119,7 +121,7 @@ func (r *Reflink) open(guest string) error {
 		if err != nil {
 			return err
 		}
-		r.Disks[disk], r.touched = backups.Raw{File: f, Bytes: info.Size()}, r.touched || !info.ModTime().Equal(r.Modified[disk])
+		r.Disks[disk], r.touched = backups.StoredRaw(f, info.Size()), r.touched || !info.ModTime().Equal(r.Modified[disk])
 		if uint64(info.Size()) != size {
 			return fmt.Errorf("%s: %w: it has %d bytes instead of %d", r.file(disk), backups.ErrDamaged, info.Size(), size)
 		}
@@ -129,11 +131,11 @@ func (r *Reflink) open(guest string) error {
 
 // openFile opens a regular file. The directory may be one that a user has named.
 func (r *Reflink) openFile(name string) (fsproxy.File, fs.FileInfo, error) {
-	f, err := r.dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	f, err := backups.Retry(func() (fsproxy.File, error) { return r.dir.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) })
 	if err != nil {
 		return nil, nil, err
 	}
-	info, err := f.Stat()
+	info, err := backups.Retry(f.Stat)
 	if err != nil || !info.Mode().IsRegular() {
 		f.Close()
 		return nil, nil, cmp.Or(err, fmt.Errorf("%s is not a regular file", name))
@@ -146,12 +148,12 @@ func (r *Reflink) openFile(name string) (fsproxy.File, fs.FileInfo, error) {
 }
 
 func (r *Reflink) readJSON(name string, v any) error {
-	f, _, err := r.openFile(name)
+	f, info, err := r.openFile(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return json.NewDecoder(io.LimitReader(f, jsonMax)).Decode(v)
+	return json.NewDecoder(io.NewSectionReader(backups.StoredRaw(f, info.Size()), 0, min(info.Size(), jsonMax))).Decode(v)
 }
 
 // Close closes the disks.
@@ -174,8 +176,11 @@ func (r *Reflink) ID(path string) string {
 func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 	r := &Reflink{dir: dir, Disks: map[string]backups.Raw{}}
 	defer r.Close()
+	var unreadable string
 	if err := r.open(guest); errors.Is(err, errOtherGuest) {
 		return nil
+	} else if backups.IsUnreadable(err) {
+		unreadable = err.Error()
 	} else if err != nil {
 		r.last.Damage = err.Error()
 	}
@@ -183,12 +188,12 @@ func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 	p := restorepoint.Point{
 		ID: r.ID(path), Kind: restorepoint.Backup, Guest: guest, UUID: d.UUID, Capture: d.Capture, Directory: path, Number: 1, Reflink: true,
 		Hardware: restorepoint.Hardware{MemoryBytes: d.Spec.MemoryBytes, CPUs: d.Spec.CPUs, DiskBytes: r.sizes()},
-		Verified: r.last.Time, Damage: r.last.Damage,
+		Verified: r.last.Time, Damage: r.last.Damage, Unreadable: unreadable,
 	}
 	if d.Suspect != "" && p.Damage == "" {
 		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
 	}
-	for _, text := range []*string{&p.UUID, &p.Cluster, &p.GuestState, &p.Damage} {
+	for _, text := range []*string{&p.UUID, &p.Cluster, &p.GuestState, &p.Damage, &p.Unreadable} {
 		*text = plain.Short(*text, damageMax)
 	}
 	return []restorepoint.Point{p}

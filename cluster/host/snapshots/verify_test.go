@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -170,4 +171,47 @@ func TestSnapshotOfADamagedDiskIsSuspect(t *testing.T) {
 	if p := ScanReflink(dir, path, "g")[0]; !p.Suspect() {
 		t.Errorf("%+v", p)
 	}
+}
+
+// outageDir fails all reads of disks until a time.
+type outageDir struct {
+	fsproxy.Dir
+	until time.Time
+}
+
+type outageFile struct {
+	fsproxy.File
+	until time.Time
+}
+
+func (d outageDir) OpenFile(name string, flag int, perm os.FileMode) (fsproxy.File, error) {
+	f, err := d.Dir.OpenFile(name, flag, perm)
+	if filepath.Ext(name) == ".raw" {
+		f = outageFile{f, d.until}
+	}
+	return f, err
+}
+
+func (f outageFile) ReadAt(p []byte, off int64) (int, error) {
+	if time.Now().Before(f.until) {
+		return 0, unix.EIO
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func TestAnOutageDoesNotDamageASnapshot(t *testing.T) {
+	path := t.TempDir()
+	check(os.WriteFile(path+"/g-disk0.raw", bytes.Repeat([]byte{1}, blockBytes), 0o600))
+	check(WriteManifest(path, "g", backups.Description{Spec: pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: blockBytes}}}}))
+	dir := value(fsproxy.OpenLocal(path))
+	defer dir.Close()
+	synctest.Test(t, func(t *testing.T) {
+		for _, lasts := range []time.Duration{time.Hour, 3 * time.Second} {
+			err := VerifyReflink(t.Context(), outageDir{dir, time.Now().Add(lasts)}, "g", nil, func(int64, int64) {})
+			p, long := ScanReflink(dir, path, "g")[0], lasts == time.Hour
+			if backups.IsUnreadable(err) != long || p.Verified.IsZero() != long || !p.Intact() {
+				t.Errorf("an outage of %v: %v: %+v", lasts, err, p)
+			}
+		}
+	})
 }

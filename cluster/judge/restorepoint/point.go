@@ -27,7 +27,7 @@ type Status string
 const (
 	Good        Status = "good"
 	Damaged     Status = "damaged"     // verification failed, for the point or for one that it depends on
-	Unavailable Status = "unavailable" // no host that stores it is reachable, or its storage is not mounted
+	Unavailable Status = "unavailable" // no host that stores it is reachable, or its storage is not mounted or fails
 	Missing     Status = "missing"     // its files have disappeared, or its host has left the cluster
 	Locked      Status = "locked"      // its host lacks the encryption key
 	Remote      Status = "remote"      // it is stored at another site, and can be restored there
@@ -87,6 +87,8 @@ type Point struct {
 	MissingSince time.Time `json:"missing_since,omitzero"`
 	// Unmounted says that the named storage with a snapshot's files is not mounted.
 	Unmounted bool `json:"unmounted,omitempty"`
+	// Unreadable is the error of its storage. It stays until a verification succeeds.
+	Unreadable string `json:"unreadable,omitempty"`
 	// Recorded is Verified according to the files at the last scan. It lags behind on storage that takes no new results.
 	Recorded time.Time `json:"recorded,omitzero"`
 	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
@@ -129,7 +131,7 @@ func (p Point) WithStatus(reachable func(host string) bool) Point {
 		p.Status = Locked
 	case p.Offsite:
 		p.Status = Remote
-	case p.Unmounted || !slices.ContainsFunc(p.Hosts, reachable):
+	case p.Unmounted || p.Unreadable != "" || !slices.ContainsFunc(p.Hosts, reachable):
 		p.Status = Unavailable
 	default:
 		p.Status = Good

@@ -19,7 +19,7 @@ const (
 
 // NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
 func (p Point) NeedsVerification(now time.Time) bool {
-	return p.MissingSince.IsZero() && !p.Unmounted && !p.Offsite && p.MissingKey == "" && now.Sub(p.Verified).Abs() > VerifyInterval
+	return p.MissingSince.IsZero() && !p.Unmounted && !p.Offsite && p.MissingKey == "" && (p.Unreadable != "" || now.Sub(p.Verified).Abs() > VerifyInterval)
 }
 
 // In reports whether the point is in a directory, or in one of its series folders.
@@ -33,6 +33,8 @@ type Scan struct {
 	Found           []Point
 	// Unmounted says that nothing could be found, because the storage of a snapshot is not mounted.
 	Unmounted bool
+	// Unreadable is the error of the storage, if that has prevented the scan.
+	Unreadable string
 	// Adopt says whether to list a point that is not listed yet.
 	Adopt func(Point) bool
 }
@@ -56,6 +58,11 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 		switch f, exists := found[at]; {
 		case s.Unmounted:
 			listed[i].Unmounted = p.Unmounted || here
+		case s.Unreadable != "" || f.Unreadable != "":
+			delete(found, at)
+			if len(p.Hosts) > 0 && p.Hosts[0] == s.Host && p.MissingSince.IsZero() { // the host that verifies it, and so clears this
+				listed[i].Unreadable = cmp.Or(s.Unreadable, f.Unreadable)
+			}
 		case f.MissingKey != "" && (here || f.ID == p.ID): // without the key, its ID may be unknown
 			delete(found, at)
 			if here && len(p.Hosts) > 1 {
@@ -92,7 +99,7 @@ func (p Point) seen(f Point, host string, now time.Time) Point {
 	default:
 		f.Hosts = append(slices.Clone(p.Hosts), host)
 	}
-	f.AgeFrom, f.LockSeconds = p.AgeFrom, p.LockSeconds
+	f.AgeFrom, f.LockSeconds, f.Unreadable = p.AgeFrom, p.LockSeconds, p.Unreadable
 	if p.Kind == SiteCopy {
 		f.Kind, f.Site = p.Kind, p.Site
 	}
@@ -122,7 +129,7 @@ func (p Point) without(host string, now time.Time) Point {
 	if len(p.Hosts) > 1 && !p.Deleting() {
 		p.Hosts = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return h == host })
 	} else if p.MissingSince.IsZero() {
-		p.MissingSince, p.Unmounted = now, false
+		p.MissingSince, p.Unmounted, p.Unreadable = now, false, ""
 	}
 	return p
 }

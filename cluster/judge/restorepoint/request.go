@@ -25,6 +25,11 @@ func (r Request) Select(all []Point) (p Point, warnings []string, err error) {
 	if len(points) == 0 {
 		return p, nil, r.notFound(all)
 	}
+	for i, p := range points {
+		if p.Status == Unavailable && p.Unreadable != "" && !p.Unmounted { // its storage may be back: reading it tells
+			points[i].Status = Good
+		}
+	}
 	own := slices.DeleteFunc(slices.Clone(points), func(p Point) bool { return p.Status == OtherGuest })
 	if len(own) > 0 {
 		points = own

@@ -189,3 +189,19 @@ func TestUnrecordedVerification(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnreadablePointIsUnavailable(t *testing.T) {
+	now, up := time.Now(), func(string) bool { return true }
+	good := Point{ID: "1", Guest: "g", Directory: "/b", Number: 1, Hosts: []string{"a"}, Capture: Capture{Time: now}, Verified: now}
+	for _, scan := range []Scan{{Unreadable: "host is down"}, {Found: []Point{{Directory: "/b", Number: 1, Unreadable: "host is down"}}}} {
+		scan.Host, scan.Directory, scan.Adopt = "a", "/b", func(Point) bool { return true }
+		listed := scan.Apply([]Point{good}, now)
+		p := listed[0].WithStatus(up)
+		if len(listed) != 1 || p.Status != Unavailable || !p.Intact() || !p.NeedsVerification(now) {
+			t.Fatalf("%+v", listed)
+		}
+		if got, _, err := (Request{}).Select([]Point{p}); err != nil || got.ID != good.ID {
+			t.Errorf("a restore does not try it: %+v, %v", got, err)
+		}
+	}
+}

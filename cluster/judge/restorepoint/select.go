@@ -87,6 +87,9 @@ func (p Point) Problem() string {
 		if p.Unmounted {
 			return p.Label() + " is on storage that is not mounted"
 		}
+		if p.Unreadable != "" {
+			return p.Label() + " can't be read: " + p.Unreadable
+		}
 		return p.Label() + " is on a host that is unreachable"
 	case Missing:
 		return p.Label() + " has been missing since " + FormatTime(p.MissingSince)

@@ -53,6 +53,16 @@ func damagedPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alar
 	return found
 }
 
+// unreadablePoints raises one alarm for each guest with restore points that their storage does not deliver.
+func unreadablePoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) {
+	for _, guest := range slices.Sorted(maps.Keys(byGuest)) {
+		points := byGuest[guest]
+		text := fmt.Sprintf("guest %s has unreadable restore points (%d): %s", guest, len(points), plain.Text(points[0].Problem()))
+		found = append(found, raise(alarms.Alarm{Code: alarms.RestorePointUnreadable, Guest: guest}, text, "check the storage or file server; the points are retried automatically"))
+	}
+	return found
+}
+
 // lostPoints raises one alarm for each guest whose restore points have disappeared.
 func lostPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) {
 	for _, guest := range slices.Sorted(maps.Keys(byGuest)) {

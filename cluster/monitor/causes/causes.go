@@ -33,6 +33,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, reserve(f.Forecast)...)
 	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
 	all = append(all, damagedPoints(f.DamagedPoints)...)
+	all = append(all, unreadablePoints(f.UnreadablePoints)...)
 	all = append(all, lostPoints(f.LostPoints)...)
 	all = append(all, retentionChanges(f)...)
 	explain := newExplainer(all, f.Hosts)

@@ -133,7 +133,7 @@ var seen = map[string]string{
 		console.Snapshots: Silent
 		snapshotplan.Plan: When Zone
 		console.RestorePoints: Warnings
-		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID MissingKey
+		restorepoint.Point: Retention Damage Directory Guest Hosts ID Kind Name Parent Site Status UUID MissingKey Unreadable
 		retention.Hold: Guest Reason By
 		console.Holds: Warnings
 		hostinfo.Encryption: Unreachable Warnings

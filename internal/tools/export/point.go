@@ -36,7 +36,7 @@ func OpenPoint(s exports.Source) (*Point, error) {
 	if s.Point.Reflink {
 		open = (*Point).openReflink
 	}
-	dir, err := openDir(s.Point.Directory)
+	dir, err := backups.Retry(func() (fsproxy.Dir, error) { return openDir(s.Point.Directory) })
 	if err != nil {
 		return nil, fmt.Errorf("open the restore point: %w", err)
 	}
