@@ -13,6 +13,8 @@ const (
 	reportEvery = 500 * time.Millisecond
 	// blockedAfter is how long a replica may leave its stream unread before it counts as impaired.
 	blockedAfter = time.Second
+	// cleanSegments in order show that a link has stopped losing packets. A busy link's occasional drop then rarely delays a failover.
+	cleanSegments = 256
 )
 
 // Monitor knows the health of this host.
@@ -71,12 +73,32 @@ func (s *Side) excuseOwnDelay(now time.Duration) {
 	}
 }
 
-// detectLoss notes packet loss on the stream. The silence of a lossy link says nothing about the primary, and the loss may be this host's.
-// A primary that has failed leaves no gap, so its failover is not delayed.
-func (s *Side) detectLoss(now time.Duration) {
-	if x := s.current.Load(); x != nil && socket.HasGap(x.conn) {
-		s.noteOutage(now)
+// packetLoss tells from TCP's counters whether a stream is losing packets. A gap alone is no usable sign: when TCP waits for its
+// retransmission timeout, nothing arrives at all.
+type packetLoss struct {
+	outOfOrder uint32 // at the last sample
+	at         uint32 // the number of received segments when that last grew
+	recent     bool
+}
+
+func (l *packetLoss) sample(received, outOfOrder uint32) {
+	if outOfOrder != l.outOfOrder {
+		l.outOfOrder, l.at, l.recent = outOfOrder, received, true
 	}
+	l.recent = l.recent && received-l.at < cleanSegments
+}
+
+// losingPackets reports recent packet loss on the stream. The silence of a lossy link says nothing about the primary, and the loss may be this
+// host's. Only watch calls it.
+func (s *Side) losingPackets() bool {
+	x := s.current.Load()
+	if x == nil {
+		return false
+	}
+	if received, outOfOrder, ok := socket.Segments(x.conn); ok {
+		x.loss.sample(received, outOfOrder)
+	}
+	return x.loss.recent
 }
 
 // noteOutage remembers that the stream was interrupted although the primary was alive.

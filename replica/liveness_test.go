@@ -72,3 +72,18 @@ func TestWaitingToWelcomeIsNoSilence(t *testing.T) {
 		}
 	})
 }
+
+func TestPacketLossIsRemembered(t *testing.T) {
+	const start = 1<<32 - 100 // the counter wraps
+	var l packetLoss
+	for _, step := range []struct {
+		received, outOfOrder uint32
+		want                 bool
+	}{
+		{0, 0, false}, {10, 2, true}, {10, 2, true}, {9 + cleanSegments, 2, true}, {10 + cleanSegments, 2, false}, {11 + cleanSegments, 3, true},
+	} {
+		if l.sample(start+step.received, step.outOfOrder); l.recent != step.want {
+			t.Errorf("%+v: lossy is %v", step, l.recent)
+		}
+	}
+}

@@ -506,8 +506,10 @@ func (s *Side) watch() {
 		}
 		now := s.cfg.Clock()
 		s.excuseOwnDelay(now)
-		s.detectLoss(now)
-		if s.silence.Check(now) {
+		if lossy := s.losingPackets(); s.silence.Check(now) {
+			if lossy {
+				s.noteOutage(now)
+			}
 			s.Step(core.Silent{})
 		}
 		if left := s.silence.Left(now); left > 0 && left < interval {

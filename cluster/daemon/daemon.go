@@ -172,6 +172,7 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 		IsUp:      func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
 		Keys:      func() encryption.Keys { return d.keyring.Keys() },
 		BootHold:  d.bootHold,
+		LinkWorks: func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
 		ImagePath: func(name string) (string, error) { return d.guests.Library.Path(name) },
 	})
 	if err := d.open(cpu); err != nil {

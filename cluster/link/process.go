@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -161,6 +162,12 @@ const (
 // SyncSilences is how many times longer than ProcessTimeouts.Silence both sides bear silence while a
 // replica is being filled.
 const SyncSilences = 10
+
+// YieldTime is how long a primary on a lossy link leaves its replica to take over. The replica notices a lost stream up to two silence timeouts
+// later than the primary, and then lets the primary go first for another one.
+func YieldTime(silence time.Duration) time.Duration {
+	return 4*cmp.Or(silence, DefaultSilence) + time.Second
+}
 
 // Exit codes of a data-plane process. The daemon decides by them whether to start another one.
 const (

@@ -52,6 +52,9 @@ func (c *Core) Mode() string {
 	return "solo"
 }
 
+// GoingSolo reports that the primary has proposed to go on without its replica, and the term has not risen yet.
+func (c *Core) GoingSolo() bool { return c.asked.goSolo }
+
 // Switching reports that a switchover was ordered and not given up, whatever else is awaited meanwhile.
 func (c *Core) Switching() bool { return c.begun && !c.over && c.switching }
 

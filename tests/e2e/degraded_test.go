@@ -139,7 +139,7 @@ func (l loaded) losePackets(host string, rules ...string) (end func()) {
 	return func() { nft("delete table inet loss") }
 }
 
-// A host loses packets to and from all other members. The guest may leave that host, and never moves onto it.
+// A host loses packets to and from all other members. The guest leaves that host, and never moves onto it.
 func TestLossyMember(t *testing.T) {
 	if !session(t) {
 		return
@@ -152,7 +152,7 @@ func TestLossyMember(t *testing.T) {
 	l := newLoaded(t, 400*time.Millisecond) // two retransmissions in a row exceed it
 	links := fmt.Sprintf("{ %s0, %s0 }", testbed.Cluster, testbed.Replication)
 	for _, role := range []string{"replica", "primary"} {
-		left := 0
+		off := 0
 		for run := range runs {
 			// A new replica has no memory of the last run's loss.
 			before := l.protected()
@@ -166,13 +166,13 @@ func TestLossyMember(t *testing.T) {
 			end := l.losePackets(lossy, "input iifname "+links, "output oifname "+links)
 			l.until("the loss of the stream", func(g *console.Guest) bool { return g.Assignment.Term > a.Term })
 			end()
-			if after := l.protected().Assignment; after.Tenure != a.Tenure && after.Primary.Host == lossy {
-				t.Errorf("%s, run %d: the guest moved onto the lossy host %s", role, run, lossy)
-			} else if after.Tenure != a.Tenure {
-				left++
+			if after := l.protected().Assignment; after.Primary.Host == lossy {
+				t.Errorf("%s, run %d: the guest runs on the lossy host %s", role, run, lossy)
+			} else {
+				off++
 			}
 		}
-		t.Logf("loss at the %s: the guest left the lossy host in %d of %d runs", role, left, runs)
+		t.Logf("loss at the %s: the guest was off the lossy host in %d of %d runs", role, off, runs)
 	}
 }
 

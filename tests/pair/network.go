@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -40,6 +39,8 @@ type conn struct {
 	ended  bool // the other end has closed it
 	reset  bool // and what was on its way is lost
 
+	segments, outOfOrder uint32
+
 	closed      bool
 	read, write time.Time // deadlines
 }
@@ -47,9 +48,7 @@ type conn struct {
 type chunk struct {
 	data []byte
 	at   time.Time
-	// early is when it reaches the host, if it must then wait for a lost chunk.
-	early time.Time
-	held  bool // by a process that stands still: it has not done that yet
+	held bool // by a process that stands still: it has not done that yet
 }
 
 // turn wakes whoever waits for this end; the mutex is held.
@@ -154,17 +153,17 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.delay.n(60) == 0 {
 		at = at.Add(c.delay.duration(60 * time.Millisecond))
 	}
-	var early time.Time
+	c.far.segments++
 	if h := c.n.w.hardware; h != nil {
 		if at = now.Add(h.transit(c)); at.Before(c.far.last) {
-			early = at
+			c.far.outOfOrder++
 		}
 	}
 	if at.Before(c.far.last) {
 		at = c.far.last
 	}
 	c.far.last = at
-	c.far.chunks = append(c.far.chunks, chunk{append([]byte(nil), p...), at, early, c.owner.frozen()})
+	c.far.chunks = append(c.far.chunks, chunk{append([]byte(nil), p...), at, c.owner.frozen()})
 	c.far.turn()
 	return len(p), nil
 }
@@ -176,12 +175,11 @@ func (c *conn) Empty() bool {
 	return len(c.far.chunks) == 0
 }
 
-// HasGap is socket.HasGap.
-func (c *conn) HasGap() bool {
+// Segments is socket.Segments.
+func (c *conn) Segments() (received, outOfOrder uint32) {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
-	now := time.Now()
-	return slices.ContainsFunc(c.chunks, func(k chunk) bool { return !k.early.IsZero() && k.early.Before(now) && k.at.After(now) })
+	return c.segments, c.outOfOrder
 }
 
 // Close implements net.Conn. The other end reads what is on its way, and then the end.

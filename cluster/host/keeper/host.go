@@ -56,6 +56,8 @@ type Parts struct {
 	ImagePath func(name string) (string, error)
 	// Keys returns the encryption keys. It does not block. nil: there are none.
 	Keys func() encryption.Keys
+	// LinkWorks tests whether this host reaches other members without packet loss. nil: it does.
+	LinkWorks func() bool
 }
 
 // Outlook is what this host can't tell of a guest by its own log and disks.

@@ -81,6 +81,9 @@ func (k *Keeper) ask(p *process.Process, c pact.Command) {
 	}
 	ok := k.host.Tasks.Begin(func() {
 		begun := time.Now()
+		if a, _ := k.host.guest(k.Guest); competesWithFailover(c, a) {
+			k.yieldIfLossy()
+		}
 		v, err := k.submit(k.host.Tasks.Context(), c)
 		if err != nil {
 			p.Answer(link.Answer{ID: c.ID, Unknown: err.Error()})

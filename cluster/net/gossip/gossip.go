@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"go.uber.org/zap"
+	"golang.org/x/sync/singleflight"
 )
 
 // Meta is what a member tells of itself with every message of membership; at most 512 bytes.
@@ -66,6 +67,8 @@ type List struct {
 	list *memberlist.Memberlist
 	ring *memberlist.Keyring
 	meta []byte
+
+	linkTest singleflight.Group
 
 	mu    sync.Mutex
 	known map[string]Member

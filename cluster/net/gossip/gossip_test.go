@@ -139,3 +139,28 @@ func TestStrangersStopNothing(t *testing.T) {
 	}
 	wait(t, events, "b", Alive)
 }
+
+func TestLinkWorksIfAnyMemberAnswers(t *testing.T) {
+	key := bytes.Repeat([]byte{7}, 32)
+	events := make(chan Member, 100)
+	a := open(t, "a", key, func(m Member) { events <- m })
+	defer a.Close()
+	others := map[string]*List{}
+	for _, name := range []string{"b", "w"} {
+		others[name] = open(t, name, key, nil)
+		if err := others[name].Join([]string{a.o.Address}); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, events, name, Alive)
+	}
+	_ = others["b"].list.Shutdown() // without a goodbye
+	for deadline := time.Now().Add(time.Minute); !a.LinkWorks(); {
+		if time.Now().After(deadline) {
+			t.Fatal("timed out: the link fails its test although w answers")
+		}
+	}
+	_ = others["w"].list.Shutdown()
+	if a.LinkWorks() {
+		t.Error("the link passes its test although nobody answers")
+	}
+}

@@ -48,28 +48,15 @@ func SinceReceived(c net.Conn) (age time.Duration, ok bool) {
 	return time.Duration(i.Last_data_recv) * time.Millisecond, ok
 }
 
-// gapAge is longer than a segment is merely reordered, or takes to be resent without a timeout.
-const gapAge = 10 * time.Millisecond
-
-// HasGap reports that packet loss is stalling a TCP connection: later data has arrived, and waits for a missing segment.
-// A connection that is no socket may say so itself.
-func HasGap(c net.Conn) bool {
-	if own, ok := c.(interface{ HasGap() bool }); ok {
-		return own.HasGap()
+// Segments counts the data segments that a TCP connection has received, and those of them that arrived while an earlier one was missing.
+// Both counters wrap around. A connection that is no socket may count them itself.
+func Segments(c net.Conn) (received, outOfOrder uint32, ok bool) {
+	if own, ok := c.(interface{ Segments() (uint32, uint32) }); ok {
+		received, outOfOrder = own.Segments()
+		return received, outOfOrder, true
 	}
-	if i, ok := Info(c); !ok || i.Rcv_ooopack == 0 {
-		return false
-	}
-	// Receive memory that is in use while nothing can be read belongs to the out-of-order queue. The last check rules out data that came in between.
-	var readable int
-	var memory uint64
-	err := Do(c, func(fd int) (err error) {
-		if readable, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0); err == nil {
-			memory, err = unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_MEMINFO)
-		}
-		return err
-	})
-	return err == nil && readable == 0 && uint32(memory) > 0 && !ReceivedWithin(c, gapAge)
+	i, ok := Info(c)
+	return i.Data_segs_in, i.Rcv_ooopack, ok
 }
 
 // ResetOnClose makes closing a TCP connection discard what the peer has not received yet.
