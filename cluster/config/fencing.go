@@ -151,27 +151,9 @@ func (s Shutdown) withDefaults() Shutdown {
 	return s
 }
 
-// secretParameters are those whose value is a secret in every agent that has them; so are lateSecrets. Stored before level 2:
-// configurations that have these in the open. They are accepted, with a warning.
-var (
-	secretParameters = []string{"password", "passwd", "snmp_priv_passwd", "snmp-priv-passwd", "token", "secret_key", "api_key"}
-	lateSecrets      = []string{"apikey", "api-key", "secret-key", "community", "tlskey"}
-)
-
-// warnings names secrets that anybody can read who can read the configuration.
-func (f Fencing) warnings() (list []string) {
-	for _, host := range slices.Sorted(maps.Keys(f.Hosts)) {
-		for _, level := range f.Hosts[host].levels() {
-			for _, p := range level.Devices {
-				for _, k := range lateSecrets {
-					if _, ok := p.Parameters[k]; ok {
-						list = append(list, fmt.Sprintf("fencing.hosts.%s: %s is a secret: put it in secrets_file, which only its owner can read", host, k))
-					}
-				}
-			}
-		}
-	}
-	return list
+// secretParameters are those whose value is a secret in every agent that has them.
+var secretParameters = []string{
+	"password", "passwd", "snmp_priv_passwd", "snmp-priv-passwd", "community", "token", "secret_key", "secret-key", "api_key", "api-key", "apikey", "tlskey",
 }
 
 func (f Fencing) validate(self string) error {

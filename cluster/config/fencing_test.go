@@ -55,7 +55,7 @@ timeout = "20s"
 [[fencing.hosts.b.levels]]
 devices = [ { agent = "/usr/sbin/fence_ipmilan", parameters = { ip = "10.0.0.2" }, secrets_file = "/etc/pollux/fence-b" } ]
 [[fencing.hosts.b.levels]]
-devices = [ { agent = "/usr/sbin/fence_apc_snmp", parameters = { ip = "10.0.0.9", plug = "3", community = "ward" } },
+devices = [ { agent = "/usr/sbin/fence_apc_snmp", parameters = { ip = "10.0.0.9", plug = "3" } },
             { agent = "/usr/sbin/fence_apc_snmp", parameters = { ip = "10.0.0.8", plug = "3" } } ]
 `
 	c, err := Parse([]byte(good + levels))
@@ -66,15 +66,13 @@ devices = [ { agent = "/usr/sbin/fence_apc_snmp", parameters = { ip = "10.0.0.9"
 	if err != nil || len(l) != 2 || len(l[0]) != 1 || len(l[1]) != 2 || l[1][1].Parameters["ip"] != "10.0.0.8" || l[1][1].Timeout != 20*time.Second {
 		t.Errorf("%+v %v", l, err)
 	}
-	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "community is a secret") || strings.Contains(c.Warnings[0], "ward") {
-		t.Errorf("warnings %q", c.Warnings)
-	}
 	for _, wrong := range []string{
 		strings.Replace(levels, `timeout = "20s"`, `agent = "/usr/sbin/fence_ilo"`, 1),
 		strings.Replace(levels, `"/usr/sbin/fence_ipmilan"`, `"fence_ipmilan"`, 1),
 		levels + "[[fencing.hosts.b.levels]]\n",
+		strings.Replace(levels, `ip = "10.0.0.9"`, `community = "ward"`, 1),
 	} {
-		if _, err := Parse([]byte(good + wrong)); err == nil || !strings.Contains(err.Error(), "fencing.hosts.b: ") {
+		if _, err := Parse([]byte(good + wrong)); err == nil || !strings.Contains(err.Error(), "fencing.hosts.b: ") || strings.Contains(err.Error(), "ward") {
 			t.Errorf("%s: %v", wrong, err)
 		}
 	}

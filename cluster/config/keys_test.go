@@ -21,7 +21,6 @@ func TestSettingsWithoutEffect(t *testing.T) {
 		top + fence + "[fencing.hosts.b.parameters]\ntimeout = \"30s\"\n":                       "parameters.timeout: timeout is read as a name",
 		top + "Name = \"b\"\n":                                                               "Name and name are the same key",
 		top + "[Timeouts]\nSilence = 200_000_000\n":                                          `write "200ms"`,
-		top + "[timeouts]\nStop = 60\n":                                                      `write "60s"`,
 		top + "[timeouts]\nstop = \"60ms\"\n":                                                "Is the unit right?",
 		top + "[timeouts]\nraft_heartbeat = \"500s\"":                                        "timeouts.raft_heartbeat",
 		top + "peers = [\"10.77.1.1:07700\"]\n":                                              "this member's own address",
@@ -94,5 +93,13 @@ func TestSilenceAndHeartbeats(t *testing.T) {
 func TestEndlessFile(t *testing.T) {
 	if _, err := Load("/dev/zero"); err == nil || !strings.Contains(err.Error(), "is it the right file?") {
 		t.Error(err)
+	}
+}
+
+func TestATimeWithoutAUnitIsRefusedInAnyCase(t *testing.T) {
+	for _, key := range []string{"stop", "Stop"} {
+		if _, err := Parse([]byte("name = \"a\"\n[timeouts]\n" + key + " = 60\n")); err == nil || !strings.Contains(err.Error(), `write "60s"`) {
+			t.Errorf("%s: %v", key, err)
+		}
 	}
 }

@@ -30,7 +30,7 @@ func Parse(b []byte) (*Config, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	misplaced := astray(file)
-	c.Warnings = slices.Concat(units, misplaced, c.Fencing.warnings(), c.uselessBridges(), c.idle(), c.unusual())
+	c.Warnings = slices.Concat(units, misplaced, c.uselessBridges(), c.idle(), c.unusual())
 	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
 		if len(misplaced) > 0 { // which may be why

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 )
 
@@ -12,8 +11,7 @@ import (
 const leastMeant = time.Millisecond
 
 // lookForUnits finds durations that are written as bare numbers. Those are nanoseconds, which hardly anybody means: one that comes
-// to less than leastMeant is an error, a larger one is taken as before, with a warning. So is one whose key has capitals: such keys were not
-// looked at before.
+// to less than leastMeant is an error, a larger one is accepted with a warning.
 func lookForUnits(file map[string]any) (warnings []string, err error) {
 	var errs []error
 	walk(file, func(p place, v any) {
@@ -22,10 +20,8 @@ func lookForUnits(file map[string]any) (warnings []string, err error) {
 			return
 		}
 		switch d := time.Duration(n); {
-		case d.Abs() < leastMeant && p.key == strings.ToLower(p.key):
-			errs = append(errs, fmt.Errorf(`%s = %d has no unit: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
 		case d.Abs() < leastMeant:
-			warnings = append(warnings, fmt.Sprintf(`%s = %d has no unit and is read as nanoseconds: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
+			errs = append(errs, fmt.Errorf(`%s = %d has no unit: write "%[2]ds" for seconds or "%[2]dms" for milliseconds`, p, n))
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s = %d has no unit and is read as nanoseconds: write %q", p, n, d))
 		}

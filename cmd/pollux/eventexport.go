@@ -95,6 +95,16 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 	if damages > 0 {
 		return fmt.Errorf("the log is damaged in %d places, and those events are missing from %s: %w", damages, o.to, errDamaged)
 	}
+	return checkComplete(end, o.to)
+}
+
+// checkComplete returns an error if an export lacks part of a log for which no sealed copy stands in. A removed member has only that copy.
+func checkComplete(end *console.HistoryEnd, path string) error {
+	for _, l := range end.Logs {
+		if l.Missing != "" && !l.Copied {
+			return fmt.Errorf("%s lacks events of %s: repeat the export when that member responds, or on another member", path, l.Name)
+		}
+	}
 	return nil
 }
 

@@ -84,6 +84,14 @@ func TestResticBacksUpAnExport(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "taken over") {
 		t.Errorf("an export that ends in the middle: %v", err)
 	}
+	// Nor does what it has got of an nbdcopy that dies.
+	if err := os.WriteFile(filepath.Join(dir, "nbdcopy"), []byte("#!/bin/sh\nhead -c 1000000 /dev/zero\nexit 1\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if backUp(whole) == nil {
+		t.Error("an export succeeds although nbdcopy has failed")
+	}
 	var snapshots []struct{ ID string }
 	if err := json.Unmarshal(restic("snapshots", "--json"), &snapshots); err != nil || len(snapshots) != len(disks) {
 		t.Errorf("%d snapshots of %d disks, %v", len(snapshots), len(disks), err)
