@@ -43,6 +43,8 @@ type RestoreRequest struct {
 	// Isolated pulls the cables of the guest's network cards. Start starts it when it has its disks.
 	Isolated bool `json:"isolated,omitempty"`
 	Start    bool `json:"start,omitempty"`
+	// Connected keeps a new guest's NICs connected although its original runs or is meant to.
+	Connected bool `json:"connected,omitempty"`
 	// DisksOnly has a revert leave out the snapshot's memory, so that the guest boots.
 	DisksOnly bool `json:"disks_only,omitempty"`
 	// Confirm is the guest's name, where it gives up the disks that it has.
@@ -98,6 +100,8 @@ type DiskJobBegun struct {
 	Snapshot  string `json:"snapshot,omitempty"`
 	// Notes say what else happens: where the replaced disks are kept, and which hosts the guest gets.
 	Notes []string `json:"notes,omitempty"`
+	// Isolated says that the guest's NICs are disconnected.
+	Isolated bool `json:"isolated,omitempty"`
 	// Memory says that the guest's memory is kept or brought back, too.
 	Memory bool `json:"memory,omitempty"`
 	// Reflink says that the disks are cloned instead of copied. FullCopyReason says why a guest's present disks are not.

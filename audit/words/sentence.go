@@ -108,6 +108,7 @@ var kinds = map[audit.Kind]func(*event) string{
 		"refused":        "{member} refused a copy[ of {guest}] from the site {site}[: {error:text}]",
 		"deleting":       "{member} is deleting old copies of {guest} from the site {site}[ in {path}]",
 		"undeleted":      "{member} can't delete old copies of {guest} from the site {site}[: {error:text}]",
+		"disconnected":   "{member} disconnected {guest} from its networks, because the site {site} has taken over",
 		"taken-over":     "{guest} failed over from the site {site}[, and lost its changes since {lost_since}]",
 		"not-taken-over": "{guest} could not fail over from the site {site}[: {error:text}]",
 	}),

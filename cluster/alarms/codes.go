@@ -75,6 +75,7 @@ const (
 	WayNarrow   = "way-narrow"   // large packets vanish on the way to a member
 	NetLost     = "net-lost"     // a host has lost a network of its guests
 	VLANMissing = "vlan-missing" // test frames in a network of guests do not pass between hosts
+	DuplicateIP = "duplicate-ip" // guests in one network use the same IP address
 	NetWarning  = "net-warning"  //
 	CardLost    = "card-lost"    // a guest reaches nobody by a network card
 	CardWarns   = "card-warns"   //
@@ -192,6 +193,7 @@ var kinds = map[string]kind{
 	WayNarrow:   {Careful, "the-path-to-a-member-drops-large-packets"},
 	NetLost:     {Act, "a-host-has-lost-the-guests-network"},
 	VLANMissing: {Act, "a-vlan-is-missing"},
+	DuplicateIP: {Act, "guests-have-the-same-ip-address"},
 	NetWarning:  {Careful, "a-guest-has-no-network"},
 	CardLost:    {Act, "a-guest-has-no-network"},
 	CardWarns:   {Careful, "a-guest-has-no-network"},

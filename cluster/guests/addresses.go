@@ -1,24 +1,35 @@
 package guests
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
+	"github.com/pollux-ha/pollux/cluster/judge/netmap"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
 
-// checkAddresses refuses a guest that would have the MAC address of another one on the same network: switches send frames to whichever of the
+// bridges asks the hosts for their bridge devices.
+func (r *Register) bridges() netmap.Bridges {
+	return peers.Bridges(r.p.Reports.All(context.Background(), peers.AnswerTime))
+}
+
+// checkAddresses refuses a guest that would have the MAC address of another one on the same bridge, in any VLAN: switches send frames to whichever of the
 // two has spoken last, so that a copy of a machine takes the connections of the original away. Guests that exist stay as they are.
-func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment) error {
+// It calls bridges only if an address occurs twice.
+func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment, bridges func() netmap.Bridges) error {
+	bridges = sync.OnceValue(bridges)
 	for _, a := range guests {
 		if a.Guest == name || a.IsTrial() {
 			continue
 		}
 		for i, n := range nets {
 			for _, o := range slices.Concat(a.Spec.Nets, a.Next().Nets) {
-				if strings.EqualFold(n.MAC, o.MAC) && n.Bridge == o.Bridge {
+				if strings.EqualFold(n.MAC, o.MAC) && bridges().SameBridge(n, o) {
 					return refusal.At(pact.NetField(i, "mac"), fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge))
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pollux-ha/pollux/cluster/judge/netmap"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
@@ -22,9 +23,10 @@ func TestAddressesAreUsedOnce(t *testing.T) {
 		"another address":   {"copy", card("52:54:00:aa:bb:02", "lan"), true},
 		"the same":          {"copy", card("52:54:00:AA:BB:01", "lan"), false},
 		"on another bridge": {"copy", card("52:54:00:aa:bb:01", "test"), true},
+		"by another name":   {"copy", card("52:54:00:aa:bb:01", "br0"), false},
 		"its own":           {"records", card("52:54:00:aa:bb:01", "lan"), true}, // that there is such a guest is said elsewhere
 	} {
-		err := checkAddresses(c.guest, c.nets, there)
+		err := checkAddresses(c.guest, c.nets, there, func() netmap.Bridges { return netmap.Bridges{{"lan": "br0"}} })
 		if c.free != (err == nil) || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "NIC 1: the guest records already has the MAC address 52:54:00:aa:bb:01")) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -52,7 +52,7 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 	atOnce, later := a, a
 	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Numbered(), next)
 	for _, nets := range [][]pact.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
-		if err := checkAddresses(guest, nets, r.p.Node.Guests()); err != nil {
+		if err := checkAddresses(guest, nets, r.p.Node.Guests(), r.bridges); err != nil {
 			return with, nil, err
 		}
 	}

@@ -40,7 +40,7 @@ func (r *Register) CheckCreate(name string, spec pact.Spec) error {
 	if _, ok := r.p.Node.Guest(name); ok {
 		return refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, name))
 	}
-	if err := checkAddresses(name, spec.Nets, r.p.Node.Guests()); err != nil {
+	if err := checkAddresses(name, spec.Nets, r.p.Node.Guests(), r.bridges); err != nil {
 		return err
 	}
 	if err := r.checkUntagged(spec.Nets, nil); err != nil {

@@ -45,6 +45,8 @@ type Wish struct {
 	// Hosts and Bridge are those of a new guest; empty: those of the original.
 	Hosts  []string
 	Bridge string
+	// Connected keeps a new guest's NICs connected although its original is in service.
+	Connected bool
 	// DisksOnly has a revert leave out the snapshot's memory.
 	DisksOnly bool
 	// At selects the newest restore point that is not later.
@@ -133,7 +135,9 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 			p.Pauses, err = a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
 		}
 	case isNew:
-		err = r.planNew(&p, w)
+		if err = r.planNew(&p, w); err == nil {
+			r.isolateCopy(&p, w, peers.Bridges(reports))
+		}
 	default:
 		err = r.planReplace(ctx, &p, w, a)
 	}
@@ -179,9 +183,6 @@ func (r *Restores) planNew(p *Plan, w Wish) error {
 	}
 	n := restores.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
 	s, err := p.Found.Spec(n, func(guest string) bool { _, exists := r.p.Node.Guest(guest); return exists })
-	for i := range s.Nets {
-		s.Nets[i].Pulled = s.Nets[i].Pulled || w.Isolated
-	}
 	p.Spec = &s
 	return err
 }

@@ -73,6 +73,8 @@ type HostInfo struct {
 	Tasks []hostinfo.Task `json:"orders,omitempty"`
 	// Networks are those of guests, by the name that they use.
 	Networks map[string]diagnosis.Network `json:"networks,omitempty"`
+	// Bridges is its configuration's table of that name.
+	Bridges map[string]string `json:"bridges,omitempty"`
 	// Cards are network cards of guests that are not as they should be there, by guest.
 	Cards map[string][]diagnosis.Card `json:"cards,omitempty"`
 	// Certificate is its own.

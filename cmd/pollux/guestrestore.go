@@ -43,6 +43,7 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 	f.BoolVar(&r.Isolated, "isolated", false, "disconnect the guest's NICs")
 	f.BoolVar(&r.Start, "start", false, "start the guest afterwards")
 	if makes {
+		f.BoolVar(&r.Connected, "connected", false, "leave a new guest's NICs connected although the original runs or is meant to")
 		f.StringVar(&r.Storage, "storage", "", "storage for all disks of a new guest (default: that of the original disks)")
 		f.StringSliceVar(&r.Hosts, "hosts", nil, "hosts of a new guest (default: the original's hosts, or the same number of others)")
 		f.StringVar(&r.Bridge, "bridge", "", "bridge for all NICs of a new guest, which keep their VLANs unless you write BRIDGE/VLAN or BRIDGE/none (default: the original's bridges)")
@@ -111,7 +112,7 @@ func (p *program) guestCloneCommand() *cobra.Command {
 		Short: "Clone a guest or template",
 		Long: `Creates a new guest with the same hardware and a point-in-time copy of the disks. The original may be running or
 stopped. The clone gets a new UUID, MAC addresses and VM generation ID. It keeps the original's host name and static IP
-addresses: start it with --isolated to change them.`,
+addresses, so it is disconnected if the original is in service on one of its networks.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -192,7 +193,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 		if b.FullCopyReason != "" {
 			fmt.Fprintln(w, "it is a full copy, because", plain.Text(b.FullCopyReason))
 		}
-		if r.Isolated {
+		if b.Isolated {
 			fmt.Fprintf(w, "its NICs are disconnected: connect the first with `pollux guest set %s --cable 0=plugged`\n", plain.Shell(b.Guest))
 		}
 		if r.Start {

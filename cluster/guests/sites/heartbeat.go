@@ -42,7 +42,7 @@ func (h *heartbeat) tick(ctx context.Context, transferred bool) {
 			h.next = h.next.longer()
 		}
 	}
-	if err != nil && ctx.Err() == nil {
+	if err = errors.Join(err, h.disconnectUnchecked(ctx)); err != nil && ctx.Err() == nil {
 		h.p.Log.Info("site heartbeat failed", zap.String("site", h.to.Name), zap.Error(err))
 	}
 }
@@ -80,7 +80,7 @@ func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 			} else if r.TakenOver && !taken {
 				r.Error = ""
 			}
-			r.TakenOver, r.Unchecked = taken, false
+			r.TakenOver, r.Unchecked = taken, r.Unchecked && taken
 		})
 		if err != nil {
 			return err
@@ -99,7 +99,7 @@ func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 func (h *heartbeat) reportUnchecked(ctx context.Context) error {
 	var guests []string
 	h.withContact(h.to, func(c *contact) {
-		if c.reply != site.NoReply {
+		if c.reply == site.StandingBy {
 			clear(c.unchecked)
 		}
 		guests = slices.Collect(maps.Keys(c.unchecked))

@@ -111,7 +111,8 @@ func TestDecideBoot(t *testing.T) {
 
 func TestTheNewerCopyGetsAMACAddress(t *testing.T) {
 	card := func(mac, bridge string) []pact.NetSpec { return []pact.NetSpec{{MAC: mac, Bridge: bridge}} }
-	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan")}, {"ehr2", ago(1), card("0a", "lan")}, {"lab", ago(5), card("0a", "dmz")}})
+	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan")}, {"ehr2", ago(1), card("0a", "alias")}, {"lab", ago(5), card("0a", "dmz")}},
+		strings.NewReplacer("alias", "lan").Replace)
 	if len(got) != 1 || !strings.HasPrefix(got["ehr"], "ehr2 has the same MAC") {
 		t.Error(got)
 	}

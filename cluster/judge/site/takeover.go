@@ -19,8 +19,9 @@ type Candidate struct {
 }
 
 // Conflicts returns, by guest, why candidates can't run beside the others. Of two with the same MAC address on a bridge, the newer copy wins.
-func Conflicts(all []Candidate) map[string]string {
-	address := func(n pact.NetSpec) string { return strings.ToLower(n.MAC) + " on " + n.Bridge }
+// device returns the bridge device of a network name.
+func Conflicts(all []Candidate, device func(string) string) map[string]string {
+	address := func(n pact.NetSpec) string { return strings.ToLower(n.MAC) + " on " + device(n.Bridge) }
 	newestFirst := func(a, b Candidate) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Guest, b.Guest)) }
 	owners, conflicts := map[string]string{}, map[string]string{}
 	for _, c := range slices.SortedFunc(slices.Values(all), newestFirst) {

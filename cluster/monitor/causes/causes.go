@@ -23,6 +23,7 @@ func Find(f *picture.Picture, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, unbegun(f)...)
 	all = append(all, networks(f.Hosts)...)
 	all = append(all, missingVLANs(f.Hosts)...)
+	all = append(all, duplicateAddresses(f)...)
 	all = append(all, certificates(f.Hosts, f.Certificate, f.Now)...)
 	all = append(all, keys(f.Hosts, len(f.Members))...)
 	all = append(all, links(f.Hosts)...)

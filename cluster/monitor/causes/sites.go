@@ -18,7 +18,7 @@ func sites(all []site.Status) (found []alarms.Alarm) {
 		}
 		if slices.ContainsFunc(t.Copies, func(c site.Copy) bool { return c.TakenOver }) {
 			found = append(found, raise(alarms.Alarm{Code: alarms.SiteTakenOver, Subject: t.Name},
-				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice; those that are not running do not boot here", t.Name),
+				fmt.Sprintf("the site %s has taken over this cluster's guests, so they may run twice; none boots here, and those that booted without its reply are disconnected", t.Name),
 				fmt.Sprintf("stop them at one of the sites with `pollux guest stop`, including those waiting to boot, then run `pollux site remove %s`", plain.Shell(t.Name))))
 			continue
 		}

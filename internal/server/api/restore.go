@@ -50,10 +50,12 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 			return nil, console.Errorf(console.CodeInvalid, "a %s can't use a backup: use restore", kind)
 		case kind == hostinfo.JobRevert && (q.Snapshot == "" || q.As != ""):
 			return nil, console.Errorf(console.CodeInvalid, "a revert needs a snapshot and creates no new guest: use clone for that")
+		case q.Isolated && q.Connected:
+			return nil, console.Errorf(console.CodeInvalid, "specify only one of isolated and connected")
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
+		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Connected: q.Connected, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: restores.Order{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Storage: q.Storage, Operator: q.Operator,
 			From: restores.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point, Salvage: q.Salvage},
 		}})
@@ -80,7 +82,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 	}
 	*answer = console.DiskJobBegun{
 		Host: p.Host, Guest: p.Guest, New: p.Spec != nil, Backup: p.Found.Backup, Time: p.Found.Time, NeedsBytes: p.Needs.Largest().Bytes, FreeBytes: p.Needs.Largest().FreeBytes,
-		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes,
+		GivenUp: p.GivenUp, Memory: p.Memory, Point: p.From.Point, Directory: p.From.Directory, Snapshot: p.From.Snapshot, Notes: p.Notes, Isolated: p.Isolated,
 		Reflink: p.Found.Reflink, FullCopyReason: p.Found.FullCopyReason,
 	}
 	if p.Pauses {

@@ -149,7 +149,7 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 		}
 		byName[step.Guest] = step
 	}
-	for guest, why := range site.Conflicts(candidates) {
+	for guest, why := range site.Conflicts(candidates, s.d.Config().Bridge) {
 		byName[guest] = sites.Step{Taken: site.Taken{Guest: guest, Time: byName[guest].Time, Error: why}}
 	}
 	for _, guest := range site.StartOrder(after) {
@@ -163,7 +163,7 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from restores.Origin) (p guests.Plan, warnings []string, err error) {
 	if _, exists := s.d.Node().Guest(from.Guest); !exists {
 		order := restores.Order{Kind: hostinfo.JobRestore, Guest: from.Guest, From: from, Start: true, Operator: q.Operator}
-		if p, err = s.d.Guests().Restores.Plan(r.Context(), guests.Wish{Host: s.d.Name(), Order: order}); err != nil {
+		if p, err = s.d.Guests().Restores.Plan(r.Context(), guests.Wish{Host: s.d.Name(), Connected: true, Order: order}); err != nil {
 			return p, nil, err
 		}
 	}

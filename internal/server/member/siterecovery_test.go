@@ -13,15 +13,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/console"
 )
 
 // plansGuest starts a guest with a backup plan. Its backups hold the returned random data.
-func (s loneSite) plansGuest(name string, size, fullEvery int) []byte {
+func (s loneSite) plansGuest(name string, size, fullEvery int, nics ...pact.NetSpec) []byte {
 	s.t.Helper()
 	guest, disk := spec(), make([]byte, size)
 	rand.Read(disk)
-	guest.Hosts, guest.Disks[0].SizeBytes = []string{s.cfg.Name}, uint64(size)
+	guest.Hosts, guest.Disks[0].SizeBytes, guest.Nets = []string{s.cfg.Name}, uint64(size), nics
 	s.make(name, guest, runsOn(s.cfg.Name))
 	s.ok(nil, os.WriteFile(filepath.Join(s.plans, backupHolds+name), disk, 0o600))
 	plan := console.BackupPlan{Directory: s.plans, When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04"), Keep: 9, FullEvery: fullEvery}
@@ -75,7 +76,7 @@ func TestAReturningSiteDoesNotBootGuestsThatWereTakenOver(t *testing.T) {
 	}
 	north.start()
 	south.finds("g", "it has a replica", func(g *console.Guest) bool { return g.Replica == "d" })
-	north.siteAlarm(alarms.SiteTakenOver, "do not boot here")
+	north.siteAlarm(alarms.SiteTakenOver, "none boots here")
 	held := north.finds("g", "its status says why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
 	if held.Assignment.Primary != before {
 		t.Errorf("the guest has booted: %+v", held.Assignment)

@@ -42,6 +42,7 @@ const (
 	staysStopped = "stays stopped"
 	startsAlone  = "starts with its cables pulled"
 	starts       = "starts"
+	startsLive   = "starts connected, even beside the original"
 	disksOnly    = "the disks alone"
 	withMemory   = "disks and memory"
 	salvage      = "replace damaged blocks with zeros"
@@ -51,6 +52,7 @@ const (
 
 var (
 	afterwards    = guestField{Name: "then", Label: "When finished", Choices: []string{staysStopped, startsAlone, starts}}
+	copyStarts    = guestField{Name: "then", Label: "When finished", Choices: []string{staysStopped, startsAlone, starts, startsLive}, Help: "A copy is disconnected if the original is in service on one of its networks"}
 	whatToKeep    = guestField{Name: "what", Label: "Include", Choices: []string{disksOnly, withMemory}, Help: "Saving memory briefly pauses a guest that has no replica"}
 	replacedDisks = guestField{Name: "undo", Label: "Current disks", Choices: []string{"keep as an undo point", discard}}
 	newName       = guestField{Name: "as", Label: "New guest name", Must: true}
@@ -67,7 +69,8 @@ var (
 func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	r := console.RestoreRequest{
 		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name, Salvage: q.text("damage") == salvage,
-		Start: q.text("then") == starts || q.text("then") == startsAlone, Isolated: q.text("then") == startsAlone, DisksOnly: q.text("what") == disksOnly,
+		Start: slices.Contains([]string{starts, startsAlone, startsLive}, q.text("then")), Isolated: q.text("then") == startsAlone,
+		Connected: q.text("then") == startsLive, DisksOnly: q.text("what") == disksOnly,
 		NoUndo: q.text("undo") == discard,
 	}
 	if q.text("snapshot") != presentDisks {
@@ -122,7 +125,7 @@ var diskOrders = []order[*console.Guest]{
 				KeepSeconds: int64(q.number("days", 24*60*60)), Memory: q.Get("what") == withMemory, NoFreeze: snapshotPlan(g).NoFreeze}}
 		})},
 	{ID: "clone", Group: copiesGroup, Title: "Clone", Notice: "Creates a new guest from the disks of %[1]s without affecting its users. The clone has the same host name and static IP addresses.",
-		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, afterwards},
+		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, copyStarts},
 		call:   bind(api.CloneGuest, restoreAsBody)},
 	{ID: "revert", requires: "a stopped guest with a snapshot", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
 		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
@@ -130,7 +133,7 @@ var diskOrders = []order[*console.Guest]{
 	{ID: "restore", requires: "a stopped guest", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
 		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), replacedDisks, afterwards), call: bind(api.RestoreGuest, restoreBody)},
 	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
-		Fields: append(slices.Clone(whichBackup), newName, afterwards), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
+		Fields: append(slices.Clone(whichBackup), newName, copyStarts), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
 	{ID: "delete-snapshot", requires: "a snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
 		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}

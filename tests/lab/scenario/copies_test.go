@@ -196,7 +196,7 @@ func (s *stage) snapshot() {
 func (s *stage) clone() {
 	const clone = "copy"
 	_, replica := s.hosts()
-	words := []string{"guest", "clone", guestName, clone, "--hosts", replica.Name}
+	words := []string{"guest", "clone", guestName, clone, "--hosts", replica.Name, "--connected"}
 	s.cutInCopy(words...)
 	if g, err := s.cluster.Status(s.Context(), clone); err == nil {
 		s.Fatalf("half a clone is a guest: %+v", g)
