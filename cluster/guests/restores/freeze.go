@@ -5,13 +5,14 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/host/agent"
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
 const (
-	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTime is how long the agent has for an answer.
+	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTime is a backstop beyond the agent client's own limits.
 	freezeLimit = 30 * time.Second
-	agentTime   = 20 * time.Second
+	agentTime   = agent.SetupTime + agent.Patience + time.Minute
 )
 
 // freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the start of the copy.

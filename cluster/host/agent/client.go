@@ -67,12 +67,15 @@ func find(name string) (command, error) {
 }
 
 const (
-	syncTimeout    = 5 * time.Second // an agent that lives answers in milliseconds
-	answerTimeout  = 10 * time.Second
-	patientTimeout = 45 * time.Second // below what a daemon gives another for an answer
-	silentTimeout  = 2 * time.Second  // for a refusal to come
-	answerLimit    = 1 << 20          // bytes
-	sentinel       = 0xff             // begins the answer to guest-sync-delimited; no byte of UTF-8
+	// Patience is how long a freeze or thaw may take. On Windows the agent waits 60 s for the volumes to be frozen, after it has waited for
+	// the VSS writers' metadata and preparation without a limit of its own (QEMU, qga/vss-win32/requester.cpp).
+	Patience = 3 * time.Minute
+
+	syncTimeout   = 5 * time.Second // an agent that lives answers in milliseconds
+	answerTimeout = 10 * time.Second
+	silentTimeout = 2 * time.Second // for a refusal to come
+	answerLimit   = 1 << 20         // bytes
+	sentinel      = 0xff            // begins the answer to guest-sync-delimited; no byte of UTF-8
 )
 
 // Do has the agent behind the socket at path do something, and returns its answer. Errors wrap ErrNone,
@@ -82,6 +85,10 @@ func Do(ctx context.Context, path, name string) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c.dial(ctx, path)
+}
+
+func (c command) dial(ctx context.Context, path string) (json.RawMessage, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", path)
 	if err != nil {
@@ -103,7 +110,7 @@ func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error)
 	case c.silent:
 		timeout = silentTimeout
 	case c.patient:
-		timeout = patientTimeout
+		timeout = Patience
 	}
 	_ = conn.SetDeadline(time.Now().Add(timeout))
 	if err := send(conn, nil, c.execute, c.args); err != nil {

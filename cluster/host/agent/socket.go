@@ -51,7 +51,7 @@ func Listen(path string, input func(p []byte) (int, error)) (*Socket, error) {
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, errors.Join(fmt.Errorf("protect the agent socket: %w", err), l.Close())
 	}
-	s := &Socket{l: l, input: input, turn: make(chan struct{}, 1), patience: syncTimeout + patientTimeout + 5*time.Second}
+	s := &Socket{l: l, input: input, turn: make(chan struct{}, 1), patience: syncTimeout + Patience + 5*time.Second}
 	s.wake = sync.NewCond(&s.mu)
 	s.wg.Go(s.serve)
 	return s, nil

@@ -113,7 +113,18 @@ func beside(s *link.Status) (all []string) {
 	if s.Freeze != nil && !s.Freeze.Until.IsZero() {
 		all = append(all, "the guest's file systems are frozen for a backup or snapshot, until "+link.At(s.Freeze.Until).String()+" at the latest")
 	}
+	if s.Freeze != nil && s.Freeze.FullBackup != "" {
+		all = append(all, fullBackupText(s.Freeze.FullBackup))
+	}
 	return all
+}
+
+func fullBackupText(why link.FullBackup) string {
+	const risk = "freezes may count as full backups in Windows, and break SQL Server's differential backups: "
+	if why == link.OldAgent {
+		return risk + "install the guest agent of virtio-win 0.1.262 or later"
+	}
+	return risk + fmt.Sprintf("allow guest-exec in the agent, or set the DWORD %s to %d in %s", link.VSSOption, link.VSSCopyOnly, link.VSSKey)
 }
 
 // Told is what a process says of itself, as one sentence: Status.Detail, for whoever looks at one process. Until level 2: for daemons, too.

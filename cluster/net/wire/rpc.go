@@ -70,6 +70,9 @@ func (p *Port) Meanwhile(handlers map[string]Handler) (end func()) {
 	return func() { _ = s.Close() }
 }
 
+// writeTimeout limits the sending of an answer.
+const writeTimeout = time.Minute
+
 func (p *Port) serve(l net.Listener, handlers map[string]Handler) *Server {
 	mux := http.NewServeMux()
 	for name, h := range handlers {
@@ -79,7 +82,7 @@ func (p *Port) serve(l net.Listener, handlers map[string]Handler) *Server {
 		Handler:           mux,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       30 * time.Second,
-		WriteTimeout:      60 * time.Second,
+		WriteTimeout:      writeTimeout,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          zap.NewStdLog(p.log),
@@ -106,6 +109,7 @@ func (s *Server) Close() error {
 
 func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
 	reply := func(status int, v any) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // the handler may have taken longer
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(v)

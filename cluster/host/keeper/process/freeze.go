@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,13 +94,38 @@ func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, 
 		return r, err
 	}
 	var system struct{ ID string }
-	windows := json.Unmarshal(answer, &system) == nil && system.ID == "mswindows"
+	_ = json.Unmarshal(answer, &system)
+	if guess := err != nil && p.spec.CPU.HyperV && p.frozenUntil().IsZero(); system.ID != "mswindows" && !guess {
+		return p.freeze(ctx, limit, ask)
+	}
+	p.setCopyOnly(ctx)
 	// Windows' time begins when its programs have got ready, which may take longer than the freeze lasts.
-	if r, err = p.freeze(ctx, limit, ask); err == nil && windows && r.ThawsInMS > windowsFreeze.Milliseconds() {
-		p.limitFreeze(windowsFreeze)
-		r.ThawsInMS = windowsFreeze.Milliseconds()
+	if r, err = p.freeze(ctx, agent.Patience+windowsFreeze, ask); err == nil {
+		limit = min(cmp.Or(limit, DefaultFreeze), windowsFreeze)
+		p.limitFreeze(limit)
+		r.ThawsInMS = limit.Milliseconds()
 	}
 	return r, err
+}
+
+// setCopyOnly keeps Windows from taking the next freeze for a full backup, or remembers why it can't.
+func (p *Process) setCopyOnly(ctx context.Context) {
+	var why link.FullBackup
+	if err := agent.SetCopyOnly(ctx, p.agentSocket()); errors.Is(err, agent.ErrNoCopyOnly) {
+		why = link.OldAgent
+	} else if err != nil {
+		why = link.OptionNotSet
+	}
+	p.fullBackup.Store(why)
+}
+
+// WithFullBackup adds to a status of the process why its last freeze may not have been copy-only.
+func (p *Process) WithFullBackup(s link.Status) link.Status {
+	if why, _ := p.fullBackup.Load().(link.FullBackup); why != "" {
+		f := *cmp.Or(s.Freeze, &link.Freeze{})
+		f.FullBackup, s.Freeze = why, &f
+	}
+	return s
 }
 
 // freeze has the agent freeze the guest's file systems, for limit at most.

@@ -119,13 +119,13 @@ func TestFreezeHasALimit(t *testing.T) {
 
 // Windows ends a freeze after ten seconds. Nobody is promised more, and the time in which it gets ready does not count.
 func TestFreezeOfWindows(t *testing.T) {
-	const getsReady = 20 * time.Second
+	const getsReady = 70 * time.Second
 	for name, c := range map[string]struct {
 		info        string // empty: refused
 		limit, want time.Duration
 	}{
 		"Windows":           {`{"id": "mswindows", "name": "Microsoft Windows"}`, 0, 10 * time.Second},
-		"Windows, for less": {`{"id": "mswindows"}`, getsReady + 3*time.Second, 3 * time.Second},
+		"Windows, for less": {`{"id": "mswindows"}`, 3 * time.Second, 3 * time.Second},
 		"Linux":             {`{"id": "debian"}`, 0, DefaultFreeze - getsReady},
 		"an old agent":      {"", 0, DefaultFreeze - getsReady},
 	} {
@@ -138,7 +138,9 @@ func TestFreezeOfWindows(t *testing.T) {
 				case command == "info":
 					return json.RawMessage(c.info), nil
 				case command == "freeze":
-					time.Sleep(getsReady)
+					if time.Sleep(getsReady); time.Until(p.frozenUntil()) <= 0 {
+						t.Error("the time limit passed while the guest got ready")
+					}
 				}
 				return others(command)
 			})

@@ -49,6 +49,7 @@ type Process struct {
 	spec    pact.Spec // with which it was started; its zero value: nobody knows
 	Resumes pact.Term // the suspension whose image it was started to read; 0: none
 
+	fullBackup    atomic.Value              // the link.FullBackup of the last freeze
 	shutdownAsked atomic.Pointer[time.Time] // when the guest's agent was told to shut it down; nil: never
 
 	mu       sync.Mutex
