@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
@@ -87,6 +88,11 @@ func (a *adaptation) reader(disk int) *io.SectionReader {
 
 func (a *adaptation) apply(disk int, change *drivers.Change) error {
 	a.left = append(a.left, change.Told...)
+	if offset := change.ClockOffset; offset != nil && a.guessedClock {
+		a.spec.Clock, a.spec.ClockOffset = pact.ClockUTC, *offset
+		a.forget(timeZone)
+		a.leave(timeZone, "the hardware clock starts at UTC%s, as Windows expects", time.Time{}.In(time.FixedZone("", int(*offset))).Format("-07:00"))
+	}
 	return change.Apply(a.disks[disk])
 }
 

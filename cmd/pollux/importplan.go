@@ -24,6 +24,8 @@ import (
 
 // move is what becomes of a machine that moves in.
 type move struct {
+	guessedClock bool // the host's time zone stands in for the guest's
+
 	spec   pact.Spec
 	images []image // of the spec's disks
 	// folders has a directory for each disk that is not written to the guest's own.
@@ -72,6 +74,9 @@ func (m *move) ask(what, why string, a ...any) {
 	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true})
 }
 
+// timeZone is the subject of notes on the hardware clock.
+const timeZone = "time zone"
+
 // plan makes a guest's spec out of a description, and says where its disks come from.
 func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
 	m := &move{left: append([]domain.Left{}, d.Left...)} // none is an empty list in JSON, too
@@ -97,6 +102,9 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	m.planBoot(ctx, d, o.firmware)
 	if err := o.settings.over(&m.spec, o.given); err != nil {
 		return nil, err
+	}
+	if m.guessedClock = m.spec.Clock == pact.ClockLocal && m.spec.ClockOffset == 0 && !o.given("clock"); m.guessedClock && o.windows {
+		m.leave(timeZone, "if the import cannot read Windows' time zone, the hardware clock shows the host's local time: give the hosts the guest's zone then")
 	}
 	m.refused = m.checkBoot(ctx, d)
 	if err := m.planDrivers(o.virtioWin); err != nil {

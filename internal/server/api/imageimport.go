@@ -115,6 +115,9 @@ func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, cre
 		for i := 0; !specified && i < min(len(create.Spec.Nets), len(converted.Spec.Nets)); i++ {
 			create.Spec.Nets[i].Model = converted.Spec.Nets[i].Model // Windows may have rejected the virtio drivers
 		}
+		if create.Spec.Clock == pact.ClockLocal && converted.Spec.Clock == pact.ClockUTC { // Windows' own time zone was found
+			create.Spec.Clock, create.Spec.ClockOffset = pact.ClockUTC, converted.Spec.ClockOffset
+		}
 		err = c.delegate(c.r.WithContext(detached), CreateGuest.Request("", create), envelope{operator: c.operator}, nil)
 		if note := plain.Short(converted.NewSince(reviewed), 1900); err == nil && note != "" { // nobody watches the task's end
 			return true, c.delegate(c.r.WithContext(detached), SetLabels.Request(create.Name, console.LabelsRequest{Note: &note}), envelope{operator: c.operator}, nil)

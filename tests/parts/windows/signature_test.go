@@ -52,23 +52,10 @@ func TestWindowsWithItsOwnDrivers(t *testing.T) {
 	need(t)
 	const service = "[\\ControlSet002\\Services\\storahci"
 	p := phony{build: "9600", set: 2, loaders: []string{windowsLoader}, system: service + "]\n\"Start\"=dword:00000003\n" + service + "\\StartOverride]\n\"0\"=dword:00000003\n"}
-	upload := func(image, medium string) (plan *images.ImportPlan, disk string) {
-		job := images.ImportJob{Options: images.ImportOptions{MemoryBytes: 1 << 30, Windows: true, Networks: []string{"lan"}}, File: image, DriverFile: medium, Target: t.TempDir() + "/disks"}
-		input, err := json.Marshal(job)
-		must(t, err)
-		var last images.ImportReport
-		for line := range strings.Lines(run(t, string(input), program, images.ImportCommand)) {
-			must(t, json.Unmarshal([]byte(line), &last))
-		}
-		if last.Plan == nil || last.Plan.Spec.Disks[0].Bus != pact.BusSATA || last.Plan.Spec.Nets[0].Model != pact.NICE1000 {
-			t.Fatalf("%s %+v", last.Error, last.Plan)
-		}
-		return last.Plan, job.Target + "/disk0.raw"
-	}
 	image := p.disk(t)
 	was := files(t, image, windowsAt)
 	for medium, says := range map[string]string{"": "loads storahci at boot", signedISO(t, testSigned, "2k12R2"): "is test-signed"} {
-		plan, disk := upload(image, medium)
+		plan, disk := uploadWindows(t, image, medium)
 		if !strings.Contains(plan.Verdict, "should boot") || !strings.Contains(fmt.Sprint(plan.Changes), says) {
 			t.Errorf("%+v", plan)
 		}
@@ -79,7 +66,42 @@ func TestWindowsWithItsOwnDrivers(t *testing.T) {
 		same(t, "EFI", files(t, disk, efiAt), files(t, image, efiAt), map[string]string{defaultLoader: windowsLoader})
 	}
 	patch(t, image, windowsAt*512+3, []byte("-FVE-FS-"))
-	if plan, _ := upload(image, ""); !strings.Contains(plan.Verdict, "may not boot") || !strings.Contains(fmt.Sprint(plan.Actions), "BitLocker") {
+	if plan, _ := uploadWindows(t, image, ""); !strings.Contains(plan.Verdict, "may not boot") || !strings.Contains(fmt.Sprint(plan.Actions), "BitLocker") {
 		t.Errorf("an encrypted Windows: %+v", plan)
 	}
+}
+
+// The import makes an installed agent's freezes copy-only, and sets the hardware clock to Windows' time zone instead of the host's.
+func TestSettingsOfWindows(t *testing.T) {
+	need(t)
+	const provider = "[\\ControlSet002\\Services\\QEMU Guest Agent VSS Provider]\n\"VssOption\"=dword:00000001\n"
+	const zone = "[\\ControlSet002\\Control\\TimeZoneInformation]\n"
+	for values, offset := range map[string]int32{
+		`"ActiveTimeBias"=dword:0000012c`: -5 * 3600, `"ActiveTimeBias"=dword:ffffff88`: 2 * 3600,
+		`"ActiveTimeBias"=dword:0000012c` + "\n" + `"RealTimeIsUniversal"=dword:00000001`: 0,
+	} {
+		p := phony{set: 2, loaders: []string{windowsLoader}, system: provider + zone + values + "\n"}
+		plan, disk := uploadWindows(t, p.disk(t), "")
+		if s := plan.Spec; s.Clock != pact.ClockUTC || s.ClockOffset != offset {
+			t.Errorf("%s: the clock is %s%+d", values, s.Clock, s.ClockOffset)
+		}
+		if got := registry(t, files(t, disk, windowsAt)[systemHive])["/controlset002/services/qemu guest agent vss provider/vssoption"]; got != "DWORD,0x00000005" {
+			t.Errorf("VssOption is %q", got)
+		}
+	}
+}
+
+// uploadWindows imports a disk image as the library does.
+func uploadWindows(t *testing.T, image, medium string) (plan *images.ImportPlan, disk string) {
+	job := images.ImportJob{Options: images.ImportOptions{MemoryBytes: 1 << 30, Windows: true, Networks: []string{"lan"}}, File: image, DriverFile: medium, Target: t.TempDir() + "/disks"}
+	input, err := json.Marshal(job)
+	must(t, err)
+	var last images.ImportReport
+	for line := range strings.Lines(run(t, string(input), program, images.ImportCommand)) {
+		must(t, json.Unmarshal([]byte(line), &last))
+	}
+	if last.Plan == nil || last.Plan.Spec.Disks[0].Bus != pact.BusSATA || last.Plan.Spec.Nets[0].Model != pact.NICE1000 {
+		t.Fatalf("%s %+v", last.Error, last.Plan)
+	}
+	return last.Plan, job.Target + "/disk0.raw"
 }

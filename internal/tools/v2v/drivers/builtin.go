@@ -27,7 +27,11 @@ func (m *Editor) EnableBuiltIn(ctx context.Context, disk *io.SectionReader) (*Ch
 			return err
 		}
 		var e edits
-		found, err := startBuiltIn(ctx, system, fmt.Sprintf(`ControlSet%03d\Services`, selected["current"].asNumber()), &e)
+		set := fmt.Sprintf("ControlSet%03d", selected["current"].asNumber())
+		if err := c.adaptSettings(ctx, system, set, &e); err != nil {
+			return err
+		}
+		found, err := startBuiltIn(ctx, system, set+`\Services`, &e)
 		if err != nil {
 			return err
 		}

@@ -26,8 +26,10 @@ const (
 // Change is what makes a disk boot as a guest's.
 type Change struct {
 	// Told says what is done, and what is left to do.
-	Told  []domain.Left
-	parts []*part
+	Told []domain.Left
+	// ClockOffset is how many seconds Windows expects the hardware clock to be ahead of UTC; nil: unknown.
+	ClockOffset *int32
+	parts       []*part
 }
 
 // Apply writes the change to the disk that it was prepared for.

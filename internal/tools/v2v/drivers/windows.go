@@ -60,7 +60,8 @@ const currentVersion = `Microsoft\Windows\CurrentVersion`
 // facts are what the registry says of a Windows.
 type facts struct {
 	release
-	services   string // the key, in the control set that the next start uses
+	controlSet string // that the next start uses
+	services   string // its key
 	diskDriver string // the file of the service viostor; empty: there is none
 	devicePath string // where Windows looks for drivers
 }
@@ -77,7 +78,7 @@ func readFacts(ctx context.Context, system, software *hive) (f facts, err error)
 	processor := get(system, set+`\Control\Session Manager\Environment`, "PROCESSOR_ARCHITECTURE").asText()
 	productType := get(system, set+`\Control\ProductOptions`, "ProductType").asText()
 	build := get(software, `Microsoft\Windows NT\CurrentVersion`, "CurrentBuildNumber").asText()
-	f.services = set + `\Services`
+	f.controlSet, f.services = set, set+`\Services`
 	f.diskDriver = get(system, f.services+`\viostor`, "ImagePath").asText()
 	f.devicePath = get(software, currentVersion, "DevicePath").asText()
 	if err == nil {
@@ -125,6 +126,9 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	}
 	changes := systemEdits(f.services, image)
 	if _, err := startBuiltIn(ctx, system, f.services, changes); err != nil { // so that the bus can be changed if viostor fails
+		return err
+	}
+	if err := c.adaptSettings(ctx, system, f.controlSet, changes); err != nil {
 		return err
 	}
 	if err := system.save(ctx, changes); err != nil {
