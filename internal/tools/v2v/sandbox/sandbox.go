@@ -166,7 +166,8 @@ func bind(source, path string, flags uintptr) error {
 	return unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_NOSUID|flags, "")
 }
 
-const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// searchPath ends with the directory in which RHEL has virt-v2v-in-place.
+const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec"
 
 // Find says where a program is, among those that a sandbox sees.
 func Find(program string) (string, error) {

@@ -139,3 +139,23 @@ func TestAFailedReadReachesTheProgram(t *testing.T) {
 		t.Errorf("cat has succeeded, or not started: %v", err)
 	}
 }
+
+// libguestfs uses passt if `passt --help` exits with 0 or 1.
+func TestPasstIsHidden(t *testing.T) {
+	b, err := OpenForVM(nil)
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, os.ErrNotExist) {
+		t.Skipf("needs root and FUSE: %v", err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if err := b.do(func() error { return hideProgram("id") }); err != nil { // for hosts without passt
+		t.Fatal(err)
+	}
+	for _, program := range []string{"passt", "id"} {
+		var f *Failure
+		if _, err := b.RunGuestfs(t.Context(), maxTime, "sh", "-c", program+" --help"); !errors.As(err, &f) || f.Code < 126 {
+			t.Errorf("%s: %v", program, err)
+		}
+	}
+}

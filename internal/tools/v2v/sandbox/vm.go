@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,12 +24,30 @@ func OpenForVM(inputs map[string]string) (*Box, error) {
 		if err != nil {
 			return err
 		}
+		// libguestfs prefers passt for networking, which can't create its user namespace in a chroot. Without it, it uses QEMU's own.
+		if err := hideProgram("passt"); err != nil {
+			return err
+		}
 		fd, err := mountFUSE()
 		if err != nil {
 			return err
 		}
 		return b.files.serve(fd)
 	})
+}
+
+// hideProgram makes an installed program unusable in the sandbox.
+func hideProgram(name string) error {
+	for _, dir := range filepath.SplitList(searchPath) {
+		path := filepath.Join(root, dir, name)
+		if _, err := os.Stat(path); err != nil {
+			continue
+		}
+		if err := unix.Mount("/dev/null", path, "", unix.MS_BIND, ""); err != nil {
+			return fmt.Errorf("hide %s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // copyDevices gives the sandbox's user its own nodes for those of the devices that the host has.
