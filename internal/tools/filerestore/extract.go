@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 // Copied is the result of Extract.
@@ -49,6 +50,7 @@ func checkFree(name string) error {
 const extracted = "incomplete"
 
 // Extract unpacks an untrusted tar archive of one file or folder. That appears when it is complete, and only its owner can open it.
+// Zeros become holes. It stops when the destination is down to the disk space that is reserved for guests.
 func Extract(archive io.Reader, to string) (Copied, error) {
 	c := Copied{Path: to}
 	staging, err := os.MkdirTemp(filepath.Dir(to), "pollux-copy-")
@@ -61,7 +63,12 @@ func Extract(archive io.Reader, to string) (Copied, error) {
 		return c, err
 	}
 	defer root.Close()
-	if err = c.unpack(root, archive); err == nil {
+	claim, err := space.Open(filepath.Dir(to))
+	if err != nil {
+		return c, err
+	}
+	defer claim.Close()
+	if err = c.unpack(root, archive, &sparseWriter{checkSpace: claim.Check}); err == nil {
 		err = cmp.Or(syncAll(root), checkFree(to))
 	}
 	if err == nil {
@@ -82,7 +89,7 @@ func syncAll(root *os.Root) error {
 	return unix.Syncfs(int(dir.Fd()))
 }
 
-func (c *Copied) unpack(root *os.Root, archive io.Reader) error {
+func (c *Copied) unpack(root *os.Root, archive io.Reader, w *sparseWriter) error {
 	for in := tar.NewReader(archive); ; {
 		h, err := in.Next()
 		if err == io.EOF {
@@ -90,7 +97,7 @@ func (c *Copied) unpack(root *os.Root, archive io.Reader) error {
 			return err
 		}
 		if err == nil {
-			err = c.create(root, h, in)
+			err = c.create(root, h, in, w)
 		}
 		if err != nil {
 			return err
@@ -103,7 +110,10 @@ func stagedName(name string) string {
 	return path.Join(extracted, path.Clean("/"+rest))
 }
 
-func (c *Copied) create(root *os.Root, h *tar.Header, content io.Reader) error {
+func (c *Copied) create(root *os.Root, h *tar.Header, content io.Reader, w *sparseWriter) error {
+	if err := w.spend(holeBytes); err != nil {
+		return err
+	}
 	name, mode := stagedName(h.Name), h.FileInfo().Mode().Perm()
 	if name == extracted {
 		mode &= 0o700
@@ -127,7 +137,6 @@ func (c *Copied) create(root *os.Root, h *tar.Header, content io.Reader) error {
 	} else if err != nil {
 		return err
 	}
-	n, err := io.Copy(f, content)
-	c.Files, c.Bytes = c.Files+1, c.Bytes+n
-	return cmp.Or(err, f.Close(), root.Chtimes(name, time.Time{}, h.ModTime))
+	c.Files, c.Bytes = c.Files+1, c.Bytes+h.Size
+	return cmp.Or(w.fill(f, content, h.Size), f.Close(), root.Chtimes(name, time.Time{}, h.ModTime))
 }

@@ -4,13 +4,17 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"strings"
 	"testing"
 	"testing/iotest"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/base/space"
 )
 
 func TestAnyNameSurvivesEscaping(t *testing.T) {
@@ -78,5 +82,44 @@ func TestExtract(t *testing.T) {
 	}
 	if _, err := Destination("/disk0/sudo", to); err == nil {
 		t.Error("a file would be overwritten")
+	}
+}
+
+func archiveOf(content []byte) *bytes.Buffer {
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	w.WriteHeader(&tar.Header{Name: "lastlog", Size: int64(len(content))})
+	w.Write(content)
+	w.Close()
+	return &b
+}
+
+func TestZerosBecomeHoles(t *testing.T) {
+	for _, last := range []byte{0, 1} {
+		content := make([]byte, 8*chunkBytes+5)
+		content[holeBytes], content[chunkBytes-1], content[chunkBytes], content[len(content)-1] = 1, 2, 3, last
+		to := t.TempDir() + "/copy"
+		if _, err := Extract(archiveOf(content), to); err != nil {
+			t.Fatal(err)
+		}
+		got, _ := os.ReadFile(to)
+		if info, _ := os.Stat(to); !bytes.Equal(got, content) || space.Allocated(info) > chunkBytes {
+			t.Errorf("%d bytes were copied into %d", len(got), space.Allocated(info))
+		}
+		if _, err := Extract(io.LimitReader(archiveOf(content), 512+2*chunkBytes), to+"-cut"); err == nil {
+			t.Error("a truncated file was padded")
+		}
+	}
+}
+
+func TestACopyStopsAtTheReserve(t *testing.T) {
+	dir := t.TempDir()
+	if err := unix.Mount("pollux", dir, "tmpfs", 0, "size=20m"); err != nil {
+		t.Skipf("needs root: %v", err)
+	}
+	defer unix.Unmount(dir, unix.MNT_DETACH)
+	_, err := Extract(archiveOf(bytes.Repeat([]byte{1}, 19<<20)), dir+"/copy")
+	if b, _ := space.Of(dir); !errors.Is(err, unix.ENOSPC) || b.FreeBytes+chunkBytes < space.Reserve(b.TotalBytes) || checkFree(dir+"/copy") != nil {
+		t.Errorf("%d bytes are free: %v", b.FreeBytes, err)
 	}
 }

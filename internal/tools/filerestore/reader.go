@@ -80,6 +80,10 @@ func (r *Reader) open(ctx context.Context) (err error) {
 		return err
 	}
 	r.guard = &readGuard{process: r.fish.cmd.Process}
+	// RHEL's libguestfs mounts NTFS only for programs whose names begin like this.
+	if _, err := r.fish.run("set-program", "virt-pollux"); err != nil {
+		return err
+	}
 	var disks []string
 	for _, name := range slices.Sorted(maps.Keys(r.point.Disks)) {
 		id, ok := pact.ParseDiskName(name)
@@ -138,7 +142,11 @@ func (r *Reader) mount(name string) error {
 	r.mounted = ""
 	_, errUnmount := r.fish.run("umount-all")
 	if _, err := r.fish.run("mount-options", options, fs.device, "/"); cmp.Or(errUnmount, err) != nil {
-		return fmt.Errorf("%s (%s) can't be mounted; if the guest has encrypted it, use `pollux guest export --point`: %w", escape(name), escape(fs.kind), cmp.Or(errUnmount, err))
+		advice := "if the guest has encrypted it, use `pollux guest export --point`"
+		if fs.kind == "ntfs" {
+			advice = "on RHEL, install libguestfs-winsupport"
+		}
+		return fmt.Errorf("%s (%s) can't be mounted; %s: %w", escape(name), escape(fs.kind), advice, cmp.Or(errUnmount, err))
 	}
 	r.mounted = name
 	return nil
