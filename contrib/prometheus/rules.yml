@@ -23,6 +23,20 @@ groups:
           summary: "Pollux: {{ $labels.code }}{{ with $labels.guest }}, guest {{ . }}{{ end }}{{ with $labels.host }}, host {{ . }}{{ end }}"
           description: "Run `pollux status` on a member: it shows what happened and what to do."
 
+      # A failover can be over before any alarm is scraped. Its incident stays until somebody acknowledges it.
+      - alert: PolluxIncident
+        expr: max by (cluster, cause, host) (pollux_unacknowledged_incidents{severity="act"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Pollux: a guest failed over, restarted or crashed ({{ $labels.cause }}, host {{ $labels.host }})"
+          description: "Run `pollux incident list` on a member, and acknowledge the incident."
+      - alert: PolluxMinorIncident
+        expr: max by (cluster, cause, host) (pollux_unacknowledged_incidents{severity="careful"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Pollux: a fault was handled without a failover ({{ $labels.cause }}, host {{ $labels.host }})"
+          description: "Run `pollux incident list` on a member, and acknowledge the incident."
+
       - alert: PolluxMemberSilent
         expr: up{job=~"pollux.*"} == 0
         for: 2m

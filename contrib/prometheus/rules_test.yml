@@ -85,3 +85,26 @@ tests:
             exp_annotations:
               summary: "Pollux: the last successful backup of guest old is more than 8 days old"
               description: "Run `pollux backup list` on a member."
+
+  - name: a failover without any alarm, until it is acknowledged
+    interval: 1m
+    input_series:
+      - {series: 'pollux_unacknowledged_incidents{instance="a",severity="act",cause="process-exit",host="a"}', values: '_ 1x9 stale'}
+      - {series: 'pollux_unacknowledged_incidents{instance="b",severity="act",cause="process-exit",host="a"}', values: '_ 1x9 stale'}
+      - {series: 'pollux_unacknowledged_incidents{instance="b",severity="careful",cause="disk",host="b"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: PolluxIncident
+        exp_alerts:
+          - exp_labels: {severity: critical, cause: process-exit, host: a}
+            exp_annotations:
+              summary: "Pollux: a guest failed over, restarted or crashed (process-exit, host a)"
+              description: "Run `pollux incident list` on a member, and acknowledge the incident."
+      - {eval_time: 12m, alertname: PolluxIncident}
+      - eval_time: 12m
+        alertname: PolluxMinorIncident
+        exp_alerts:
+          - exp_labels: {severity: warning, cause: disk, host: b}
+            exp_annotations:
+              summary: "Pollux: a fault was handled without a failover (disk, host b)"
+              description: "Run `pollux incident list` on a member, and acknowledge the incident."

@@ -129,3 +129,26 @@ var AcknowledgeIncident = declare(Declaration{
 		return nil
 	}, nil
 })
+
+// incidents adds the unacknowledged incidents, and the last failover of each existing guest. Unlike alarms, both outlast the recovery.
+func (e *exposition) incidents(all []console.Incident, guests []console.Guest) {
+	counts, failovers := map[[3]string]float64{}, map[string]int64{}
+	for _, i := range all {
+		if i.Acknowledged == nil {
+			counts[[3]string{string(i.Severity()), string(i.Cause), i.Host}]++
+		}
+		for _, effect := range i.Effects {
+			if effect.Outcome == incident.Continued || effect.Outcome == incident.Restarted {
+				failovers[effect.Guest] = max(failovers[effect.Guest], effect.At.Unix())
+			}
+		}
+	}
+	for labels, n := range counts {
+		e.gauge("pollux_unacknowledged_incidents", n, labels[:]...)
+	}
+	for i := range guests {
+		if at, has := failovers[guests[i].Name]; has {
+			e.gauge("pollux_guest_failover_timestamp_seconds", float64(at), guests[i].Name)
+		}
+	}
+}

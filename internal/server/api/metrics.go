@@ -40,12 +40,15 @@ var processMetrics = func() *prometheus.Registry {
 
 // metrics answers Prometheus in the format that it asks for.
 func (s *Server) metrics(r *http.Request) (any, error) {
+	refreshed := s.refreshIncidents(r)
 	v, err := s.now(r.Context())
 	if err != nil {
 		return nil, err
 	}
 	e := newExposition()
 	e.cluster(v)
+	incidents, _ := s.incidentLog.Incidents(r.Context(), refreshed, incidentsBriefWait)
+	e.incidents(incidents, v.status.Guests)
 	e.member(v.status)
 	e.certificate(s.d.Certificates().Own())
 	e.sealed(s.sealed())

@@ -16,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/judge/site"
 	"github.com/pollux-ha/pollux/cluster/link"
@@ -77,6 +78,13 @@ func expose(t testing.TB, v view) string {
 	e.certificate(peers.Certificate{Expiry: end, CA: end})
 	e.collectors(map[string]desk.Progress{"siem": {Waiting: 7, Since: time.Unix(100, 0)}}, time.Unix(160, 0))
 	e.sealed(console.Seals{Logs: []console.SealedLog{{Member: "b", Kind: "events", Records: 3}, {Member: "b", Kind: "events", Current: true, Records: 9, Cosigned: 8}}})
+	failover := func(guest string, at int64) []incident.Effect {
+		return []incident.Effect{{Guest: guest, Outcome: incident.Continued, At: time.Unix(at, 0)}}
+	}
+	e.incidents([]console.Incident{
+		{Host: "a", Cause: incident.Process, Effects: failover("guest-0", 500)}, {Host: "a", Cause: incident.Process, Effects: failover("guest-0", 400)},
+		{Host: "a", Cause: incident.Process, Effects: failover("guest-1", 300), Acknowledged: &alarms.Acknowledgement{}},
+	}, v.status.Guests)
 	e.takeovers(recorder.Takeovers{})
 	e.month([]console.Coverage{{Guest: "guest-0", UnprotectedSeconds: 90, DownSeconds: 5, MaxSeconds: 600}, {Guest: "guest-1"}})
 	w := httptest.NewRecorder()
@@ -110,6 +118,9 @@ func TestMetrics(t *testing.T) {
 		`pollux_guest_drill_same_answers{guest="guest-1",outcome="different"} 7`,
 		`pollux_guest_drill_same_bytes{guest="guest-1",outcome="different"} 90`,
 		`pollux_alarms{code="guest-down",severity="act",guest="db",host=""} 2`,
+		`pollux_unacknowledged_incidents{severity="act",cause="process-exit",host="a"} 2`,
+		`pollux_guest_failover_timestamp_seconds{guest="guest-0"} 500`,
+		`pollux_guest_failover_timestamp_seconds{guest="guest-1"} 300`,
 		`pollux_cluster_safe 0`,
 		`pollux_reserve_enough 0`,
 		`pollux_loss_bare_guests{host="a"} 2`,

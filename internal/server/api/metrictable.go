@@ -11,6 +11,8 @@ var metricTable = []metric{
 	{"pollux_host_guest_memory_limit_bytes", gauge, []string{"host"}, "Memory available to guests on a host."},
 	{"pollux_host_guest_memory_booked_bytes", gauge, []string{"host"}, "Memory reserved for primaries and replicas on a host."},
 	{"pollux_alarms", gauge, []string{"code", "severity", "guest", "host"}, "Active alarms by code, guest and host."},
+	{"pollux_unacknowledged_incidents", gauge, []string{"severity", "cause", "host"}, "Unacknowledged incidents, including those that are over."},
+	{"pollux_guest_failover_timestamp_seconds", gauge, []string{"guest"}, "Time of the guest's last failover."},
 	{"pollux_member_alive", gauge, []string{"member", "role"}, "1 if the member is reachable from the scraped member."},
 	{"pollux_quorum_healthy", gauge, nil, "1 if the cluster has a leader and quorum."},
 	{"pollux_quorum_voters", gauge, nil, "Number of voters."},
