@@ -78,7 +78,10 @@ func (u User) Lifetime() time.Duration {
 // HasToken reports that the user was given a token. Who logs in with a password alone has one that ended when it was made.
 func (u User) HasToken() bool { return u.ExpiresUnix == 0 || u.ExpiresUnix > u.CreatedUnix }
 
-// Origin tells the user from an earlier or a later one of the same name.
+// HasValidToken reports whether the user's newest token has not expired.
+func (u User) HasValidToken(now time.Time) bool { return u.HasToken() && u.tokens()[0].good(now) }
+
+// Origin tells the user from an earlier or a later one of the same name. It is empty for a user of the directory or single sign-on.
 func (u User) Origin() string { return u.first() }
 
 // first is the hash of the user's first token.
@@ -132,6 +135,8 @@ type Change struct {
 	Remove   *User    `json:"remove,omitempty"`
 	Renew    *Renewal `json:"renew,omitempty" level:"2"`
 	Operator string   `json:"operator,omitempty"`
+	// Remaining, with Remove, are the origins of other administrators. The removal is refused if all of them are gone by then.
+	Remaining []string `json:"remaining,omitempty" level:"6"`
 }
 
 // Renewal gives a user a new token.
@@ -174,6 +179,8 @@ func (t *Table) Apply(c Change) (refused string) {
 		return "the change says nothing, or two things"
 	case c.Add != nil:
 		return t.add(*c.Add)
+	case len(c.Remaining) > 0 && !slices.ContainsFunc(t.List(), func(u User) bool { return slices.Contains(c.Remaining, u.Origin()) }):
+		return fmt.Sprintf("the other administrators were removed meanwhile: add one before you remove %s", c.Remove.Name)
 	}
 	return t.remove(*c.Remove)
 }

@@ -58,6 +58,13 @@ func (f *fsm) gone(g sessions.Grant) bool {
 	return !there && g.Seen < f.board.LastRemoval(sessionKind)
 }
 
+// requiresCode reports whether a user must give a one-time code to get a session. The lock of the fsm is held.
+func (f *fsm) requiresCode(u access.User) bool {
+	d, _ := f.board.Get(logins.Kind, u.Name)
+	l, err := board.Read[logins.Login](d)
+	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
+}
+
 // owns finds the user whose session has a grant. Where he has a key, he has signed it.
 func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (access.User, error) {
 	refuse := func(why string) (access.User, error) {
@@ -71,6 +78,9 @@ func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (acces
 	u, known := n.fsm.access.Users[g.User]
 	switch g.Way {
 	case sessions.ByToken:
+		if n.fsm.requiresCode(u) {
+			return refuse("the user must log in with a password and a one-time code")
+		}
 		return n.fsm.access.Open(purpose, word, time.Now())
 	case sessions.ByPassword:
 		d, _ := n.fsm.board.Get(logins.Kind, g.User)
@@ -204,7 +214,7 @@ func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 	u, known := n.fsm.access.Users[g.User]
 	switch g.Way {
 	case sessions.ByToken:
-		return u.Origin(), known
+		return u.Origin(), known && !n.fsm.requiresCode(u)
 	case sessions.ByPassword:
 		d, _ := n.fsm.board.Get(logins.Kind, g.User)
 		l, err := board.Read[logins.Login](d)

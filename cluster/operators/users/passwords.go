@@ -18,6 +18,9 @@ import (
 // ErrLogin says that a name, a password or a one-time code is wrong, and not which of them.
 var ErrLogin = errors.New("the name, the password or the one-time code is wrong")
 
+// ErrCodeRequired refuses a token where only a login with a one-time code is enough.
+var ErrCodeRequired = refusal.Errorf("this user must give a one-time code, so the token is valid only for API requests: log in with the password and a code")
+
 // usedCodeKind are the documents that say which one-time code was the last that a user has shown.
 const usedCodeKind = "used-code"
 
@@ -44,6 +47,12 @@ func (s *Users) login(u access.User) (logins.Login, board.Document, bool) {
 func (s *Users) Ways(u access.User) (token, password, code bool) {
 	l, _, has := s.login(u)
 	return u.HasToken(), has, has && len(l.Secret) > 0
+}
+
+// RequiresCode reports whether a user must give a one-time code to log in.
+func (s *Users) RequiresCode(u access.User) bool {
+	_, _, code := s.Ways(u)
+	return code
 }
 
 // AddWithPassword makes a user who has a password, and no token until he is given one.
@@ -77,7 +86,7 @@ func (s *Users) CheckPassword(name, password string) error {
 
 // SetPassword gives a user a password, or another one. It ends the sessions that were begun with the one before. One-time codes stay.
 func (s *Users) SetPassword(ctx context.Context, name, password, operator string) (access.User, error) {
-	u, err := s.CheckRemove(name)
+	u, err := s.Find(name)
 	if err == nil {
 		err = s.CheckPassword(name, password)
 	}
@@ -107,7 +116,7 @@ func (s *Users) Own(u access.User, password string) (access.Signer, error) {
 
 // CheckCodes says why a user can't be asked for one-time codes.
 func (s *Users) CheckCodes(name string) (access.User, error) {
-	u, err := s.CheckRemove(name)
+	u, err := s.Find(name)
 	if err != nil {
 		return u, err
 	}
@@ -126,12 +135,13 @@ func (s *Users) SetCodes(ctx context.Context, name string, off bool, operator st
 	if !off {
 		secret = logins.NewSecret()
 	}
-	return secret, s.SetSecret(ctx, name, secret, operator)
+	return secret, s.SetSecret(ctx, name, secret, "", operator)
 }
 
-// SetSecret has a user be asked for the one-time codes that follow from a secret; without one for none any more.
-func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, operator string) error {
-	u, err := s.CheckRemove(name)
+// SetSecret has a user be asked for the one-time codes that follow from a secret; without one for none any more. A new secret ends the
+// user's sessions, except the one with the ID verified, which has given a code of that secret.
+func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verified, operator string) error {
+	u, err := s.Find(name)
 	if err != nil {
 		return err
 	}
@@ -146,7 +156,11 @@ func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, opera
 	if err := s.operators.Record(ctx, operator, "", what, map[string]any{"name": name}); err != nil {
 		return err
 	}
-	return s.post(ctx, d, l, operator)
+	if err := s.post(ctx, d, l, operator); err != nil || len(secret) == 0 {
+		return err
+	}
+	s.endOtherSessions(ctx, name, verified, operator)
+	return nil
 }
 
 // post replaces old, the document from which l was made: if somebody has changed it since, l does not know of that, and is refused.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/access/logins"
 	"github.com/pollux-ha/pollux/cluster/access/sessions"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
 )
@@ -68,10 +69,11 @@ func TestTheListKnowsWhatAPasswordHasEnded(t *testing.T) {
 		}
 	}
 	begin("first")
-	if _, err := s.SetCodes(ctx, "ada", false, ""); err != nil {
+	begin("unverified")
+	if err := s.SetSecret(ctx, "ada", logins.NewSecret(), "first", ""); err != nil {
 		t.Fatal(err)
 	}
-	if all := s.Sessions(); len(all) != 1 {
+	if all := s.Sessions(); len(all) != 1 || all[0].ID != "first" {
 		t.Errorf("with the password that it was begun with: %+v", all)
 	}
 	if _, err := s.SetPassword(ctx, "ada", "the second password", ""); err != nil {

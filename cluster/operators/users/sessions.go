@@ -139,3 +139,16 @@ func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]s
 	}
 	return all, nil
 }
+
+// endOtherSessions ends all sessions of a user but one. Those that can't be ended now end here at once, and elsewhere when there is a quorum.
+func (s *Users) endOtherSessions(ctx context.Context, user, except, operator string) {
+	all, _ := s.SessionsOf(user, "") // there may be none
+	for _, l := range s.late.list() {
+		all = append(all, l.Grant)
+	}
+	for _, g := range all {
+		if g.User == user && g.ID != except && s.node.EndSession(ctx, g, operators.Name(operator)) != nil {
+			s.EndLate(g)
+		}
+	}
+}

@@ -26,6 +26,8 @@ type Users struct {
 	codes sync.Mutex       // held while a one-time code is taken
 	used  map[string]int64 // the last one of each user that was shown here
 
+	removing sync.Mutex // held from the check of a removal until it is applied
+
 	late late
 }
 
@@ -53,12 +55,15 @@ func (s *Users) Who(token string) (access.User, error) {
 // purposeLogin is what a token signs when it is shown to log in.
 const purposeLogin = "pollux login 1"
 
-// ProveToken finds the user who logs in with a token, and what signs his session. Its errors are those of Who. It refuses a token whose key the
+// ProveToken finds the user who logs in with a token, and what signs his session. Its errors are those of Who, and ErrCodeRequired. It refuses a token whose key the
 // cluster does not know, as nobody could check the session: such a token is good for requests alone.
 func (s *Users) ProveToken(token string) (access.User, access.Signer, error) {
 	u, err := s.Who(token)
 	if err != nil {
 		return u, nil, err
+	}
+	if s.RequiresCode(u) {
+		return u, nil, ErrCodeRequired
 	}
 	t, err := access.ParseToken(token)
 	if err != nil {
@@ -153,7 +158,7 @@ func (s *Users) Add(ctx context.Context, name string, role access.Role, expires 
 
 // CheckRenew says why a user can't be given a new token.
 func (s *Users) CheckRenew(name string, expires time.Time, overlap time.Duration) (access.User, error) {
-	u, err := s.CheckRemove(name)
+	u, err := s.Find(name)
 	if err == nil && (overlap < 0 || overlap > OverlapMax) {
 		err = fmt.Errorf("%w: the old token can stay valid for 0 to %d days, not for %v", refusal.ErrRefused, OverlapMax/(24*time.Hour), overlap)
 	}
@@ -187,8 +192,8 @@ func (s *Users) Renew(ctx context.Context, name string, expires time.Time, overl
 	return token, u, nil
 }
 
-// CheckRemove says why a user can't be removed.
-func (s *Users) CheckRemove(name string) (access.User, error) {
+// Find returns a user, or a refusal if there is none of that name.
+func (s *Users) Find(name string) (access.User, error) {
 	u, ok := s.user(name)
 	if !ok {
 		return u, fmt.Errorf("%w: there is no user %q", refusal.ErrRefused, name)
@@ -199,9 +204,14 @@ func (s *Users) CheckRemove(name string) (access.User, error) {
 // Remove removes a user. Once it has returned, this member begins no request with the user's tokens. The others begin none as soon as they have
 // applied the removal.
 func (s *Users) Remove(ctx context.Context, name, operator string) error {
-	u, err := s.CheckRemove(name)
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	u, remaining, err := s.CheckRemove(ctx, name)
 	if err != nil {
 		return err
+	}
+	if s.node.CheckLevel(6) != nil { // until level 6 only this member checks it
+		remaining = nil
 	}
 	if err := s.operators.Record(ctx, operator, "", "remove a user", map[string]any{"name": name, "role": string(u.Role)}); err != nil {
 		return err
@@ -209,7 +219,7 @@ func (s *Users) Remove(ctx context.Context, name, operator string) error {
 	if err := s.node.EndHidden(ctx, name, operators.Name(operator)); err != nil {
 		return err
 	}
-	return s.change(ctx, access.Change{Remove: &u, Operator: operators.Name(operator)})
+	return s.change(ctx, access.Change{Remove: &u, Remaining: remaining, Operator: operators.Name(operator)})
 }
 
 func (s *Users) change(ctx context.Context, c access.Change) error {

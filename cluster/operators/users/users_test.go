@@ -1,6 +1,7 @@
 package users
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -85,3 +86,17 @@ func TestUsersComeAndGo(t *testing.T) {
 }
 
 func errorOf[T any](_ T, err error) error { return err }
+
+func TestAnExternalAdministratorKeepsTheRole(t *testing.T) {
+	s := alone(t)
+	ctx := context.WithValue(t.Context(), access.CallerKey{}, access.User{Name: "ada", Role: access.Administrator})
+	if err := s.CheckShadow(ctx, "ada", access.Viewer); !errors.Is(err, refusal.ErrRefused) {
+		t.Errorf("a local viewer hides the only administrator: %v", err)
+	}
+	if _, _, err := s.Add(t.Context(), "bob", access.Administrator, time.Time{}, ""); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.CheckShadow(ctx, "ada", access.Viewer), s.Remove(ctx, "bob", "")); err != nil {
+		t.Errorf("another administrator remains: %v", err)
+	}
+}

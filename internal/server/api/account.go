@@ -58,7 +58,7 @@ var SetOwnCodes = declare(Declaration{
 		if _, err := c.check(c.r, console.LoginRequest{Name: user.Name, Password: q.Password, Code: q.Code}); err != nil {
 			return err
 		}
-		return c.d.Users().SetSecret(c.ctx, user.Name, secret, q.Operator)
+		return c.d.Users().SetSecret(c.ctx, user.Name, secret, user.Session, q.Operator)
 	}, nil
 })
 

@@ -109,3 +109,10 @@ func bearer(r *http.Request) (string, bool) {
 	scheme, token, ok := strings.Cut(all[0], " ")
 	return strings.TrimSpace(token), ok && strings.EqualFold(scheme, "Bearer")
 }
+
+// skipsCode reports whether the caller has authenticated with a token, although a login would require a one-time code.
+func (s *Server) skipsCode(r *http.Request) bool {
+	u, isUser := r.Context().Value(callerKey{}).(access.User)
+	_, hasSession := sessionOf(r)
+	return isUser && !hasSession && s.guard.requiresCode(u)
+}

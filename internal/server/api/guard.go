@@ -33,10 +33,11 @@ const (
 
 // guard tells who sends a request, and whether it is to be answered.
 type guard struct {
-	who      func(token string) (access.User, error) // ErrToken: nobody's
-	session  func(shown string) (*sessions.Session, access.User, error)
-	now      func() time.Time
-	refusals refusals
+	who          func(token string) (access.User, error) // ErrToken: nobody's
+	session      func(shown string) (*sessions.Session, access.User, error)
+	requiresCode func(access.User) bool
+	now          func() time.Time
+	refusals     refusals
 	// fewer is closed as soon as somebody may do less than before.
 	fewer    func() <-chan struct{}
 	watchers watchers
@@ -50,9 +51,10 @@ type guard struct {
 func newGuard(who func(string) (access.User, error), record func(string, map[string]any)) *guard {
 	return &guard{
 		who: who, now: time.Now, refusals: newRefusals(record), busy: map[string]int{}, fewer: func() <-chan struct{} { return nil },
-		addresses: throttle.New(addressPerSecond, addressBurst, addressesMax),
-		failures:  throttle.New(failurePerSecond, failureBurst, addressesMax),
-		users:     throttle.New(userPerSecond, userBurst, usersMax),
+		requiresCode: func(access.User) bool { return false },
+		addresses:    throttle.New(addressPerSecond, addressBurst, addressesMax),
+		failures:     throttle.New(failurePerSecond, failureBurst, addressesMax),
+		users:        throttle.New(userPerSecond, userBurst, usersMax),
 	}
 }
 

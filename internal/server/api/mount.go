@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/operators/users"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -32,6 +33,9 @@ func (s *Server) paged(r *http.Request) (any, error) {
 	h := s.pages.Load()
 	if h == nil || ofAPI(r.URL.Path) {
 		return s.nothing(r)
+	}
+	if s.skipsCode(r) {
+		return nil, users.ErrCodeRequired
 	}
 	return page((*h).ServeHTTP), nil
 }

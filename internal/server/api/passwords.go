@@ -8,6 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/access/logins"
 	"github.com/pollux-ha/pollux/cluster/access/sessions"
+	"github.com/pollux-ha/pollux/cluster/operators/users"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
 )
@@ -32,7 +33,7 @@ var SetPassword = declare(Declaration{
 	Audit:   logged("set", "set", "a password[ for {name}]", opinfo.Users|opinfo.Exception),
 	Aliases: aliases{"change login": logged("change", "changed", "the login[ of {name}]", 0)},
 }, func(c *call, q *console.SetPasswordRequest, out *console.User) (action, error) {
-	u, err := c.d.Users().CheckRemove(c.name)
+	u, err := c.d.Users().Find(c.name)
 	*out = c.asUser(u)
 	return func() error {
 		u, err := c.d.Users().SetPassword(c.ctx, c.name, q.Password, q.Operator)
@@ -83,6 +84,9 @@ var SetCodes = declare(Declaration{
 }, func(c *call, q *console.SetCodesRequest, out *console.Codes) (action, error) {
 	out.Name = c.name
 	_, err := c.d.Users().CheckCodes(c.name)
+	if caller, _ := CallerOf(c.r); caller.Name == c.name && c.skipsCode(c.r) {
+		return nil, users.ErrCodeRequired
+	}
 	return func() error {
 		secret, err := c.d.Users().SetCodes(c.ctx, c.name, q.Off, q.Operator)
 		if !q.Off {

@@ -78,6 +78,7 @@ func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 		s.provider = signon.NewProvider(login.OIDC, agent.ReadSecrets)
 	}
 	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().Fewer, d.Identity().Sign
+	s.guard.requiresCode = d.Users().RequiresCode
 	s.overview = overview.New(d, log, s.pageAddresses)
 	s.latest, s.incidentLog = s.overview.Now, s.overview
 	s.journal = overview.NewTaskJournal(d.History())

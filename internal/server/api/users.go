@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -42,7 +43,7 @@ var AddUser = declare(Declaration{
 	Audit: logged("add", "added", "a user[, {name}][, as {role}]", opinfo.Users|opinfo.Exception),
 }, func(c *call, q *console.AddUserRequest, out *console.NewUser) (action, error) {
 	out.User = console.User{Name: q.Name, Role: q.Role, Created: time.Now().UTC(), Expires: q.Expires.UTC()}
-	err := c.d.Users().CheckAdd(q.Name, q.Role, q.Expires)
+	err := cmp.Or(c.d.Users().CheckAdd(q.Name, q.Role, q.Expires), c.d.Users().CheckShadow(c.ctx, q.Name, q.Role))
 	switch {
 	case err != nil && (!access.ValidName(q.Name) || !q.Role.Valid()):
 		return nil, invalid(err)
@@ -81,7 +82,7 @@ var RenewUser = declare(Declaration{
 	if q.OverlapSeconds != 0 {
 		overlap = time.Duration(min(max(q.OverlapSeconds, 0), 2*users.OverlapMax.Seconds()) * float64(time.Second))
 	}
-	was, err := c.d.Users().CheckRemove(c.name)
+	was, err := c.d.Users().Find(c.name)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +102,7 @@ var RemoveUser = declare(Declaration{
 	Audit:   logged("remove", "removed", "the user {name}", opinfo.Users|opinfo.Exception),
 	Aliases: aliases{"remove login": logged("remove", "removed", "the login[ of {name}]", 0)},
 }, func(c *call, q *console.RemoveUserRequest, out *console.User) (action, error) {
-	u, err := c.d.Users().CheckRemove(c.name)
+	u, _, err := c.d.Users().CheckRemove(c.ctx, c.name)
 	*out = asUser(u, time.Now())
 	return func() error { return c.d.Users().Remove(c.ctx, c.name, q.Operator) }, err
 })
