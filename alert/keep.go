@@ -54,3 +54,14 @@ func (r *Receiver) Keep(old Receiver) error {
 	}
 	return nil
 }
+
+// KeptWith returns the settings that stay if the format is changed, or all of them if format is empty.
+func (r Settings) KeptWith(format string) Settings {
+	if format != "" && format != Template {
+		r.Template = ""
+	}
+	if r.Kind == Collector && format == FHIR {
+		r.Server, r.Security = "", ""
+	}
+	return r
+}

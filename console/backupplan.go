@@ -15,13 +15,17 @@ type (
 	Backups = backupplan.Status
 )
 
-// SetBackupPlanRequest gives a guest a plan in place of the one that it has: POST /api/v1/guests/{name}/backup-plan.
+// SetBackupPlanRequest creates or changes the plan of a guest: POST /api/v1/guests/{name}/backup-plan.
 type SetBackupPlanRequest struct {
 	BackupPlan
 	// AllowDeletion accepts that backups are deleted which the current plan keeps by its calendar.
 	AllowDeletion bool   `json:"allow_deletion,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // BackupOrder is an order about the backups of a guest of which the route says all.
@@ -32,7 +36,7 @@ type BackupOrder struct {
 	Host string `json:"host,omitempty"`
 }
 
-// SetBackupPlan gives a guest a plan in place of the one that it has.
+// SetBackupPlan creates or changes the plan of a guest.
 func (c *Client) SetBackupPlan(ctx context.Context, name string, r SetBackupPlanRequest) (*Backups, error) {
 	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-plan", r)
 }

@@ -17,13 +17,17 @@ type (
 	RetentionEffect = backupplan.RetentionEffect
 )
 
-// SetBackupPolicyRequest creates or replaces a policy: POST /api/v1/backup-policies.
+// SetBackupPolicyRequest creates or changes a policy: POST /api/v1/backup-policies.
 type SetBackupPolicyRequest struct {
 	BackupPolicy
 	// AllowDeletion accepts that the new retention deletes existing backups.
 	AllowDeletion bool   `json:"allow_deletion,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // BackupPolicyChange is the result of setting or removing a policy.
@@ -41,7 +45,7 @@ func (c *Client) BackupPolicies(ctx context.Context) ([]BackupPolicyStatus, erro
 	return *all, nil
 }
 
-// SetBackupPolicy creates or replaces a policy.
+// SetBackupPolicy creates or changes a policy.
 func (c *Client) SetBackupPolicy(ctx context.Context, r SetBackupPolicyRequest) (*BackupPolicyChange, error) {
 	return call[BackupPolicyChange](ctx, c, http.MethodPost, "/backup-policies", r)
 }

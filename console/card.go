@@ -11,6 +11,8 @@ type SetSwitchControlRequest struct {
 	SwitchControl bool   `json:"switch_control"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetSwitchControl says whether a guest may speak to switches as one of them.

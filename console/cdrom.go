@@ -17,6 +17,8 @@ type SetCDROMRequest struct {
 	Drive int `json:"drive,omitempty"`
 	// Bus gives a guest that is stopped drives of that kind. Empty: those that it has, or those that suit its system.
 	Bus pact.Bus `json:"bus,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetCDROM changes the medium in a guest's drive.

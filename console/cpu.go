@@ -29,4 +29,6 @@ type SetCPURequest struct {
 	HyperV   *bool  `json:"hyperv,omitempty"` // whether it is to see Hyper-V's interface; nil: as so far
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }

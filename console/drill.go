@@ -38,6 +38,10 @@ type DrillPlanRequest struct {
 	Zone     string `json:"zone,omitempty"` // of its times, like Europe/Berlin; empty: UTC
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // DrillNamed says which drill an order is about.

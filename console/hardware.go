@@ -17,6 +17,8 @@ type SetHardwareRequest struct {
 	Revision string `json:"revision,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Reset clears what a given Trust or Identity omits. Otherwise that stays as it is.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // SetHardware changes what a guest is made of.

@@ -17,6 +17,8 @@ type SetHostsRequest struct {
 	Operator string   `json:"operator,omitempty"`
 	DryRun   bool     `json:"dry_run,omitempty"`
 	Wait
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // ReplicaMove is the move of a guest's replica from one host to another.

@@ -15,6 +15,8 @@ type LabelsRequest struct {
 	Note       *string   `json:"note,omitempty"` // empty: it has none any more
 	Operator   string    `json:"operator,omitempty"`
 	DryRun     bool      `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetLabels changes a guest's tags or its note.

@@ -20,6 +20,10 @@ type MaintenanceRequest struct {
 	Operator string    `json:"operator,omitempty"`
 	Wait
 	DryRun bool `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // HostMaintenance is the answer.

@@ -17,6 +17,8 @@ type SetModeRequest struct {
 	Mode     pact.OutputMode `json:"mode"`
 	Operator string          `json:"operator,omitempty"`
 	DryRun   bool            `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetMode says how a guest's answers may leave. The answer's warnings say what that costs.

@@ -19,6 +19,10 @@ type SetObjectiveRequest struct {
 	CountMaintenance bool   `json:"count_maintenance,omitempty"`
 	Operator         string `json:"operator,omitempty"`
 	DryRun           bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // SetObjective says how long a guest may be unprotected or down in a month.

@@ -13,6 +13,8 @@ type SetPanicRequest struct {
 	OnPanic  pact.PanicPolicy `json:"on_panic"` // "restart", "stop" or "keep"
 	Operator string           `json:"operator,omitempty"`
 	DryRun   bool             `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetPanic says what becomes of a guest that has died.

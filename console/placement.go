@@ -25,6 +25,7 @@ type Placement struct {
 	On bool `json:"on"`
 	// PatienceSeconds is for how long a host that is away is waited for, and how long a guest is left alone after it has changed hosts or roles.
 	PatienceSeconds float64  `json:"patience_seconds"`
+	Revision        string   `json:"revision,omitempty"` // of its settings
 	Forecast        Forecast `json:"forecast"`
 	// Steps are what is done from now on unless something else happens, the next one first. More says that further ones follow.
 	Steps []PlacementStep `json:"steps"`
@@ -41,14 +42,20 @@ type PlacementRequest struct {
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"` // 0: as it is
 	Operator        string  `json:"operator,omitempty"`
 	DryRun          bool    `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // GuestPlacementRequest puts a guest into the pool, or takes it out: POST /api/v1/guests/{name}/placement.
 type GuestPlacementRequest struct {
-	// Pool is its whole rule; missing: its hosts are fixed as they are.
+	// Pool changes its rule; missing: its hosts are fixed as they are.
 	Pool     *Rule  `json:"pool,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // Placement tells what each loss of a host would leave, and what would be done about the guests of the pool.

@@ -12,6 +12,8 @@ type SetStopRequest struct {
 	StopMS   uint32 `json:"stop_ms"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetStartAfterRequest says which guests a guest starts after: POST /api/v1/guests/{name}/start-after.
@@ -19,6 +21,8 @@ type SetStartAfterRequest struct {
 	StartAfter []string `json:"start_after"` // all of them; none: it waits for nobody
 	Operator   string   `json:"operator,omitempty"`
 	DryRun     bool     `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetStop says how long a guest may take to shut down.

@@ -13,6 +13,8 @@ type SetPoweroffRequest struct {
 	OnPoweroff pact.PoweroffPolicy `json:"on_poweroff"` // "stop" or "restart"
 	Operator   string              `json:"operator,omitempty"`
 	DryRun     bool                `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetPoweroff says what happens when a guest powers itself off.

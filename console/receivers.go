@@ -12,6 +12,7 @@ import (
 // Receiver is somebody who is told of alarms, with what has become of that: GET /api/v1/receivers.
 type Receiver struct {
 	alert.Settings
+	Revision string `json:"revision,omitempty"` // of its settings
 	// Last is when a message was delivered the last time, and By the member that did it; missing: there was none.
 	Last time.Time `json:"last,omitzero"`
 	By   string    `json:"by,omitempty"`
@@ -40,12 +41,16 @@ type DeliveryFailure struct {
 // AddReceiverRequest makes a receiver: POST /api/v1/receivers.
 type AddReceiverRequest struct {
 	alert.Receiver
-	// Replace puts it in the place of the one that has its name. It is told anew of all alarms that there are.
+	// Replace changes the one that has its name. It is told anew of all alarms that there are.
 	Replace bool `json:"replace,omitempty"`
-	// KeepSecrets, with Replace, takes over those secrets that are not given. Where they would go to another server, they have to be.
+	// KeepSecrets, with Replace and Reset, takes over those secrets that are not given. Where they would go to another server, they have to be.
 	KeepSecrets bool   `json:"keep_secrets,omitempty"`
 	Operator    string `json:"operator,omitempty"`
 	DryRun      bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // RemoveReceiverRequest ends a receiver: DELETE /api/v1/receivers/{name}.

@@ -11,6 +11,8 @@ type SetRestartDelayRequest struct {
 	RestartDelayMS uint32 `json:"restart_delay_ms"` // 1 second to 24 hours; 0: the default
 	Operator       string `json:"operator,omitempty"`
 	DryRun         bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetRestartDelay sets how long a mirror waits for a silent primary before it restarts the guest.

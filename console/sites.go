@@ -20,15 +20,21 @@ type (
 	SiteFrom = site.From
 )
 
-// SetSiteRequest adds a site, or replaces its settings: POST /api/v1/sites. With From, the host that is asked takes the copies.
+// SetSiteRequest adds a site, or changes its settings: POST /api/v1/sites. With From, the host that is asked takes the copies.
 type SetSiteRequest struct {
 	SiteSettings
 	// AllowDeletion confirms that From keeps copies for fewer periods than before.
 	AllowDeletion bool `json:"allow_deletion,omitempty"`
 	// Token goes with To, and is what the other site has answered; empty: the present one stays.
-	Token    string `json:"token,omitempty"`
-	Operator string `json:"operator,omitempty"`
-	DryRun   bool   `json:"dry_run,omitempty"`
+	Token string `json:"token,omitempty"`
+	// KeepToken, with From, changes only the settings of an existing site.
+	KeepToken bool   `json:"keep_token,omitempty"`
+	Operator  string `json:"operator,omitempty"`
+	DryRun    bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // SiteSet is the answer to a SetSiteRequest.
@@ -74,7 +80,7 @@ func (c *Client) Sites(ctx context.Context) ([]Site, error) {
 	return *all, nil
 }
 
-// SetSite adds a site, or replaces its settings.
+// SetSite adds a site, or changes its settings.
 func (c *Client) SetSite(ctx context.Context, r SetSiteRequest) (*SiteSet, error) {
 	return call[SiteSet](ctx, c, http.MethodPost, "/sites", r)
 }

@@ -14,6 +14,8 @@ type SetSlowRequest struct {
 	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
 }
 
 // SetSlow says what becomes of a guest whose replica can't keep up.

@@ -15,7 +15,7 @@ type (
 	SnapshotSchedule = snapshotplan.Status
 )
 
-// ScheduleSnapshotsRequest gives a guest a schedule in place of the one that it has: POST /api/v1/guests/{name}/snapshot-schedule. Without When it has
+// ScheduleSnapshotsRequest creates or changes the schedule of a guest: POST /api/v1/guests/{name}/snapshot-schedule. Without When it has
 // none afterwards, and its snapshots stay until they expire.
 type ScheduleSnapshotsRequest struct {
 	SnapshotPlan
@@ -23,6 +23,10 @@ type ScheduleSnapshotsRequest struct {
 	AllowDeletion bool   `json:"allow_deletion,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
+	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
+	Revision string `json:"revision,omitempty"`
+	// Reset gives omitted settings their defaults. Otherwise they stay as they are.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // SnapshotsScheduled is the answer to a ScheduleSnapshotsRequest.

@@ -163,7 +163,12 @@ type Member struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// MaintenanceWindow is maintenance that is planned and has not begun, or was missed.
 	MaintenanceWindow *MaintenanceWindow `json:"maintenance_window,omitempty"`
+	// MaintenanceRevision covers both.
+	MaintenanceRevision string `json:"maintenance_revision,omitempty"`
 }
+
+// NoRevision is the revision of a site, policy or receiver that does not exist. A request with it only creates.
+const NoRevision = "none"
 
 // Guest is a guest as the asked daemon knows it.
 type Guest struct {
@@ -190,6 +195,8 @@ type Guest struct {
 	Assignment pact.Assignment `json:"assignment"`
 	// HardwareRevision is for SetHardwareRequest.Revision.
 	HardwareRevision string `json:"hardware_revision,omitempty"`
+	// Revisions has the revision of each setting, by the last word of its route, such as "backup-plan". Lists of guests omit it.
+	Revisions map[string]string `json:"revisions,omitempty"`
 	// Tags and Note are what people have written on it. The tags are sorted, and the note may have several lines.
 	Tags []string `json:"tags,omitempty"`
 	Note string   `json:"note,omitempty"`

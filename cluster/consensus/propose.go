@@ -76,7 +76,8 @@ func (n *Node) Issue(ctx context.Context, name, serial string) (pact.Verdict, er
 	return n.submit(ctx, entry{Issue: &certificate{Name: name, Serial: serial}})
 }
 
-func (n *Node) submit(ctx context.Context, e entry) (pact.Verdict, error) {
+// deliver sends an entry to the leader and waits for its verdict.
+func (n *Node) deliver(ctx context.Context, e entry) (pact.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Timeouts.Propose.D())
 	defer cancel()
 	n.awaitFirst(ctx, e)

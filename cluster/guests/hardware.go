@@ -160,7 +160,7 @@ func more(before, s pact.Spec) pact.Spec {
 
 // SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts, and it waits a while
 // for disks and cards to come or go. The rest waits until it has stopped.
-func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, revision, operator string) (warnings []string, err error) {
+func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, operator string) (warnings []string, err error) {
 	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
@@ -169,12 +169,6 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err != nil {
 		return nil, err
 	}
-	if was.Outdated(revision) {
-		return nil, refusal.ErrOutdated
-	}
-	if r.p.Node.CheckLevel(5) != nil {
-		revision = "" // until level 5 only this member checks it
-	}
 	detail := map[string]any{"hardware": hardware(with.Spec, h), "before": hardware(was.Spec, h)}
 	if !with.Waiting.IsZero() || !was.Waiting.IsZero() {
 		detail["waiting"] = with.Waiting
@@ -182,10 +176,7 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", detail); err != nil {
 		return nil, err
 	}
-	if v, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Revision: revision, Operator: operator}); err != nil {
-		if errors.Is(err, refusal.ErrRefused) && v.Assignment.Outdated(revision) {
-			return nil, refusal.ErrOutdated
-		}
+	if _, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
 		return nil, err
 	}
 	if h.Devices() {

@@ -149,7 +149,7 @@ func (m *Members) EndMaintenance(ctx context.Context, name, operator string) err
 		return err
 	}
 	err := m.p.Node.Post(ctx, work, nil, operators.Name(operator))
-	if _, still := m.p.Quarantine.Maintenance(name); !still && errors.Is(err, refusal.ErrRefused) {
+	if _, still := m.p.Quarantine.Maintenance(name); !still && (errors.Is(err, refusal.ErrRefused) || errors.Is(err, refusal.ErrOutdated)) {
 		return nil // the leader has found the window gone, and was quicker
 	}
 	return err

@@ -94,6 +94,9 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 		return fmt.Sprintf("it names term %d, the guest is at term %d (%s, primary %v)", cmd.Term, a.Term, a.Mode, a.Primary)
 	}
 	if s, ok := settings[cmd.Kind]; ok {
+		if refused := a.checkRevision(cmd); refused != "" {
+			return refused
+		}
 		return s.apply(a, cmd)
 	}
 	switch cmd.Kind {

@@ -62,12 +62,30 @@ func TestHardwareRevision(t *testing.T) {
 	for _, h := range []Hardware{{CPUs: 2}, {Cards: []CardChange{{VLAN: new(99)}}}, {DiskBytes: []uint64{2 << 30}}, {RemoveCards: []int{0}}, {AddDisks: []DiskSpec{{SizeBytes: 1 << 20}}}} {
 		a := threeNICs(Solo)
 		edit(t, &a, h)
-		if setHardware(&a, Command{Hardware: Hardware{CPUs: 3}, Revision: seen}) == "" {
+		if _, refused := a.Preview(Command{Kind: SetHardware, Hardware: Hardware{CPUs: 3}, Revision: seen}); refused == "" {
 			t.Errorf("an outdated change was applied after %+v", h)
 		}
 		current := a.HardwareRevision()
-		if a.Term++; a.Plugged().Outdated(current) {
+		if a.Term++; a.Plugged().HardwareRevision() != current {
 			t.Errorf("a failover or hot plug changed the revision after %+v", h)
 		}
+	}
+}
+
+func TestEverySettingHasARevision(t *testing.T) {
+	a := threeNICs(Solo)
+	for kind := range settings {
+		if a.Revision(kind) == "" && kind != SetStorage { // that only records a finished disk move
+			t.Errorf("%s has no revision", kind)
+		}
+	}
+	seen := a.Revision(SetStop)
+	a.Spec.OnPanic = PanicKeep
+	if _, refused := a.Preview(Command{Kind: SetStop, StopMS: 5000, Revision: seen}); refused != "" {
+		t.Errorf("after a change of another setting: %s", refused)
+	}
+	a.Spec.StopMS = 9000
+	if _, refused := a.Preview(Command{Kind: SetStop, StopMS: 5000, Revision: seen}); refused == "" {
+		t.Error("an outdated change was applied")
 	}
 }

@@ -198,9 +198,6 @@ func withoutLast[T any](all []T, numbers []int, what string) (left []T, refused 
 
 // setHardware gives a guest other hardware.
 func setHardware(a *Assignment, cmd Command) string {
-	if a.Outdated(cmd.Revision) {
-		return "the guest's hardware was changed meanwhile"
-	}
 	with, refused := a.With(cmd.Hardware)
 	if refused == "" {
 		*a = with

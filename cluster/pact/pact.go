@@ -413,7 +413,7 @@ type Command struct {
 	Restoration *Restoration `json:"restoration,omitempty" level:"3"`
 	// Hardware, with SetHardware, is what the Spec gets.
 	Hardware Hardware `json:"hardware,omitzero" level:"3"`
-	// Revision, with SetHardware, is the HardwareRevision that the change is based on; empty: any.
+	// Revision, with a setting, is the Assignment.Revision that the change is based on; empty: any.
 	Revision string `json:"revision,omitempty" level:"5"`
 	// Disk and Storage, with SetStorage, are a disk's number and its new storage.
 	Disk    int    `json:"disk,omitempty" level:"5"`

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // HardwareRevision changes whenever the guest's hardware or its pending changes are edited, or its disks or NICs are renumbered. Failovers and
@@ -21,7 +22,55 @@ func (a Assignment) HardwareRevision() string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(text, a.Created)))
 }
 
-// Outdated reports that a revision is given and is not the current one.
-func (a Assignment) Outdated(revision string) bool {
-	return revision != "" && revision != a.HardwareRevision()
+// Revision identifies the present value of the setting that commands of a kind replace. Every version must compute the same value.
+func (a Assignment) Revision(k Kind) string {
+	var value any
+	switch s := a.Spec; k {
+	case SetHardware:
+		return a.HardwareRevision()
+	case SetSlow:
+		value = []uint32{s.DropReplicaMS, s.MirrorAfterMS}
+	case SetPanic:
+		value = s.OnPanic
+	case SetStop:
+		value = s.StopMS
+	case SetMode:
+		value = s.Mode
+	case SetPoweroff:
+		value = s.OnPoweroff
+	case SetRestartDelay:
+		value = s.RestartDelayMS
+	case SetCPU:
+		value = []any{s.CPU.Policy, s.CPU.HyperV}
+	case SetAfter:
+		value = s.StartAfter
+	case SetHosts:
+		value = s.Hosts
+	case SetSwitch:
+		value = slices.ContainsFunc(s.Nets, func(n NetSpec) bool { return n.SwitchControl })
+	case SetCDROM:
+		value = []string{s.CDROM.Medium, s.CDROM.Second.Medium}
+	default:
+		return ""
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%v/%d", value, a.Created)))
+}
+
+// Level is the cluster level that the command's revision needs. Its kind and its other fields have their own.
+func (c Command) Level() int {
+	if c.Revision != "" && c.Kind != SetHardware {
+		return 6
+	}
+	return 1
+}
+
+// checkRevision refuses a command that is based on an earlier value of its setting.
+func (a Assignment) checkRevision(c Command) (refused string) {
+	switch {
+	case c.Revision == "" || c.Revision == a.Revision(c.Kind):
+		return ""
+	case c.Kind == SetHardware:
+		return "the guest's hardware was changed meanwhile"
+	}
+	return "the setting was changed meanwhile"
 }

@@ -28,7 +28,7 @@ const (
 
 // Set switches placement on or off. A move that is under way goes on.
 func (s *Placer) Set(ctx context.Context, c Settings, operator string) error {
-	old := s.p.Node.Document(ownKind, settingsName)
+	old := s.p.Node.Document(Kind, SettingsName)
 	if c == s.Settings() {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
 
 // SetRule puts a guest into the pool, or changes its rule. Without one its hosts are fixed as they are.
 func (s *Placer) SetRule(ctx context.Context, a pact.Assignment, r *placement.Rule, operator string) error {
-	old, was := s.p.Node.Document(ruleKind, a.Guest), s.Rule(&a)
+	old, was := s.p.Node.Document(RuleKind, a.Guest), s.Rule(&a)
 	if reflect.DeepEqual(was, r) {
 		return nil
 	}
@@ -89,7 +89,7 @@ func words(r *placement.Rule) string {
 
 // Forget removes the rule of a guest that was deleted.
 func (s *Placer) Forget(ctx context.Context, guest string) error {
-	if old := s.p.Node.Document(ruleKind, guest); old.Version != 0 {
+	if old := s.p.Node.Document(RuleKind, guest); old.Version != 0 {
 		return s.p.Node.Post(ctx, old, nil, "")
 	}
 	return nil
@@ -99,7 +99,7 @@ func (s *Placer) Forget(ctx context.Context, guest string) error {
 func (s *Placer) Replacing(ctx context.Context, host string) (done func(), err error) {
 	done = s.memory.replacing(host)
 	for began := time.Now(); s.Settings().On; {
-		if s.p.Node.Document(ownKind, turnName).Version == 0 || time.Since(began) > turnTime {
+		if s.p.Node.Document(Kind, turnName).Version == 0 || time.Since(began) > turnTime {
 			if pool, err := s.pool(s.look(ctx)); err != nil || !placement.UnderWay(pool) {
 				break
 			}

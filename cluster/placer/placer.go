@@ -37,11 +37,11 @@ import (
 // Actor is who has ordered a step, in the event log.
 const Actor = "placement"
 
-// The documents of the board: a rule under each guest's name, and two of the placer's own.
+// RuleKind and Kind are the documents of the board: a rule under each guest's name, and two of the placer's own.
 const (
-	ruleKind     = "placement"
-	ownKind      = "placer"
-	settingsName = "settings"
+	RuleKind     = "placement"
+	Kind         = "placer"
+	SettingsName = "settings"
 	turnName     = "turn"
 )
 
@@ -90,7 +90,7 @@ type ruled struct {
 
 // Rule is that of a guest of the pool; nil: its hosts are fixed. It is shared: nobody may change it.
 func (s *Placer) Rule(a *pact.Assignment) *placement.Rule {
-	d := s.p.Node.Document(ruleKind, a.Guest)
+	d := s.p.Node.Document(RuleKind, a.Guest)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.rules[a.Guest]
@@ -123,7 +123,7 @@ func (c Settings) patience() time.Duration {
 // Settings are the present ones.
 func (s *Placer) Settings() Settings {
 	c := Settings{PatienceSeconds: DefaultPatience.Seconds()}
-	_ = json.Unmarshal(s.p.Node.Document(ownKind, settingsName).Body, &c) // without a document it is off
+	_ = json.Unmarshal(s.p.Node.Document(Kind, SettingsName).Body, &c) // without a document it is off
 	return c
 }
 

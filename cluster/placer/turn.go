@@ -37,7 +37,7 @@ func (t *turn) free(version uint64, own bool, now time.Time) bool {
 
 // take takes the turn, unless another member has it. Once it has, this member's log has all steps that were taken before.
 func (s *Placer) take(ctx context.Context) (giveBack func(context.Context) error, err error) {
-	d, self := s.p.Node.Document(ownKind, turnName), holder{s.p.Config.Name}
+	d, self := s.p.Node.Document(Kind, turnName), holder{s.p.Config.Name}
 	var has holder
 	_ = json.Unmarshal(d.Body, &has) // what can't be read is another's
 	if !s.turn.free(d.Version, has == self, time.Now()) {
@@ -46,6 +46,6 @@ func (s *Placer) take(ctx context.Context) (giveBack func(context.Context) error
 	if err := s.p.Node.Post(ctx, d, self, ""); err != nil {
 		return nil, err
 	}
-	mine := s.p.Node.Document(ownKind, turnName)
+	mine := s.p.Node.Document(Kind, turnName)
 	return func(ctx context.Context) error { return s.p.Node.Post(ctx, mine, nil, "") }, nil
 }

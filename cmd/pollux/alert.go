@@ -34,6 +34,7 @@ type alertOptions struct {
 	certificate    string // a file, too
 	key            string // and this
 	secretIsNeeded bool
+	kept           bool // the settings began as those of an existing receiver
 }
 
 func (p *program) alertAddCommand() *cobra.Command {
@@ -46,6 +47,9 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.r.Name, o.r.Kind, o.r.Operator = args[0], kind, operator()
+		if err := p.keepReceiver(cmd, o); err != nil {
+			return err
+		}
 		if complete != nil {
 			if err := complete(cmd); err != nil {
 				return err
@@ -96,10 +100,25 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 		f.StringVar(&o.certificate, "certificate", "", "PEM file with a client certificate; requires --key-file")
 		f.StringVar(&o.key, "key-file", "", "PEM file with the private key for --certificate")
 	}
-	f.BoolVar(&o.r.Replace, "replace", false, "replace the existing receiver of this name")
-	f.BoolVar(&o.r.KeepSecrets, "keep-secrets", false, "with --replace: keep passwords and URLs that are not specified")
+	f.BoolVar(&o.r.Replace, "replace", false, "change the existing receiver of this name; omitted settings stay")
+	resetFlag(f)
+	f.BoolVar(&o.r.KeepSecrets, "keep-secrets", false, "with --replace and --reset: keep passwords and URLs that are not specified")
 	dryRunFlag(f, &o.r.DryRun)
 	return p.withOutput(cmd)
+}
+
+// keepReceiver keeps the omitted settings and secrets of the receiver that --replace changes.
+func (p *program) keepReceiver(cmd *cobra.Command, o *alertOptions) error {
+	if !o.r.Replace {
+		return nil
+	}
+	old, err := findNamed(cmd.Context(), p.client().Receivers, func(r console.Receiver) bool { return r.Name == o.r.Name && r.Kind == o.r.Kind })
+	if old != nil {
+		o.kept = keepOmitted(cmd, &o.r.Settings, new(old.KeptWith(o.r.Format)))
+		o.r.KeepSecrets = o.r.KeepSecrets || o.kept
+		o.r.Revision, o.r.Reset = basedOn(old.Revision)
+	}
+	return err
 }
 
 // hoursOf says when a receiver may be disturbed; empty: always.
@@ -122,6 +141,10 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 	if o.r.KeepSecrets && !o.r.Replace {
 		return usagef("--keep-secrets requires --replace")
 	}
+	given := cmd.Flags().Changed
+	if given("severity") {
+		o.r.Severities = nil
+	}
 	for _, s := range o.severities {
 		o.r.Severities = append(o.r.Severities, alarms.Severity(s))
 	}
@@ -130,7 +153,9 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		to         *int
 	}{{"after", o.after, &o.r.AfterSeconds}, {"remind", o.remind, &o.r.RemindSeconds}} {
 		switch {
+		case !given(t.flag):
 		case t.text == "":
+			*t.to = 0
 		case t.text == never && t.flag == "remind":
 			*t.to = -1
 		default:
@@ -141,7 +166,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 			*t.to = int(d.Seconds())
 		}
 	}
-	if o.r.TakesAlarms() && o.r.Zone == "" {
+	if o.r.TakesAlarms() && o.r.Zone == "" && (!o.kept || given("zone")) {
 		switch zone := alert.LocalZone(); zone {
 		case "":
 			if len(o.r.Hours) > 0 {
@@ -153,9 +178,12 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		}
 	}
 	for _, f := range []struct {
-		path, what string
-		to         *string
-	}{{o.ca, "the certificates", &o.r.CA}, {o.certificate, "the certificate", &o.r.Certificate}, {o.key, "the certificate's key", &o.r.Key}} {
+		flag, path, what string
+		to               *string
+	}{{"ca", o.ca, "the certificates", &o.r.CA}, {"certificate", o.certificate, "the certificate", &o.r.Certificate}, {"key-file", o.key, "the certificate's key", &o.r.Key}} {
+		if given(f.flag) {
+			*f.to = ""
+		}
 		if f.path == "" {
 			continue
 		}
@@ -253,7 +281,7 @@ text works with ntfy.`,
 	must(cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(alert.Formats[:len(alert.Formats)-1], cobra.ShellCompDirectiveNoFileComp)))
 	return p.adds(alert.Webhook, o, cmd, func(cmd *cobra.Command) error {
 		if template != "" {
-			if o.r.Format != "" {
+			if cmd.Flags().Changed("format") {
 				return usagef("specify either --format or --template")
 			}
 			text, err := readValue(cmd, template, "the template")
@@ -317,6 +345,9 @@ which means that all members are down or disconnected from the network.`,
 	urlFlag(cmd, &o.r.URL, &file)
 	cmd.Flags().StringVar(&every, "every", "", "interval between heartbeats (default: 1m)")
 	return p.adds(alert.Heartbeat, o, cmd, func(cmd *cobra.Command) error {
+		if cmd.Flags().Changed("every") {
+			o.r.EverySeconds = 0
+		}
 		if every != "" {
 			d, err := parseTime(every, 1)
 			if err != nil || d < time.Second {

@@ -63,10 +63,21 @@ func showHolds(w io.Writer, all *console.Holds) {
 }
 
 func lockFlag(f *pflag.FlagSet, seconds *int64) {
-	f.Func("lock", "make restore points immutable for this long, e.g. 30d; no account can shorten it for existing ones", func(text string) (err error) {
-		if *seconds = 0; text != "0" && text != "0d" {
-			*seconds, err = optionSeconds("lock", text)
-		}
-		return err
-	})
+	f.Var(&lockTime{seconds: seconds}, "lock", "make restore points immutable for this long, e.g. 30d, or 0; no account can shorten it for existing ones")
+}
+
+// lockTime is the value of --lock.
+type lockTime struct {
+	seconds *int64
+	text    string
+}
+
+func (l *lockTime) Type() string   { return "time" }
+func (l *lockTime) String() string { return l.text }
+
+func (l *lockTime) Set(text string) (err error) {
+	if *l.seconds, l.text = 0, text; text != "0" && text != "0d" {
+		*l.seconds, err = optionSeconds("lock", text)
+	}
+	return err
 }

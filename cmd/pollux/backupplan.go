@@ -36,11 +36,11 @@ func (p *program) backupCommand() *cobra.Command {
 
 func (p *program) backupPlanSetCommand() *cobra.Command {
 	var r console.SetBackupPlanRequest
-	var complete func() error
+	var complete func(kept bool) error
 	cmd := &cobra.Command{
 		Use:   "set NAME --to DIRECTORY --when SCHEDULE",
 		Short: "Create or change a backup plan: schedule, target and retention",
-		Long: `Creates the guest's backup plan or replaces the existing one. One of the guest's hosts runs each backup, even if the
+		Long: `Creates the guest's backup plan or changes it; omitted settings stay. One of the guest's hosts runs each backup, even if the
 other is down. Failed backups are retried and missed backups are caught up. An alarm is raised if backups keep failing
 or are overdue.
 
@@ -50,9 +50,18 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := complete(); err != nil {
+			g, err := p.currentGuest(cmd)
+			if err != nil {
 				return err
 			}
+			var current *console.BackupPlan
+			if g.Backups != nil && g.Backups.Policy == "" {
+				current = g.Backups.Plan
+			}
+			if err := complete(keepOmitted(cmd, &r.BackupPlan, current)); err != nil {
+				return err
+			}
+			r.Revision, r.Reset = basedOn(g.Revisions["backup-plan"])
 			r.Operator = operator()
 			b, err := p.client().SetBackupPlan(cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
@@ -66,13 +75,13 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 	}
 	f := cmd.Flags()
 	complete = planFlags(f, &r.BackupPlan, &r.AllowDeletion)
-	f.StringVar(&r.Host, "host", "", "run backups on this host only")
+	f.StringVar(&r.Host, "host", "", `run backups on this host only; "" for either host`)
 	dryRunFlag(f, &r.DryRun)
 	return p.withOutput(cmd)
 }
 
-// planFlags adds the flags that plans and policies share. The result checks them and completes the plan.
-func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) func() error {
+// planFlags adds the flags that plans and policies share. The result checks them and completes the plan, after keepOmitted.
+func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) func(kept bool) error {
 	var overdue time.Duration
 	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts")
 	f.StringVar(&r.When, "when", "", "schedule, e.g. "+schedule.Forms)
@@ -86,21 +95,24 @@ func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) fun
 	calendarFlags(f, &r.Calendar)
 	lockFlag(f, &r.LockSeconds)
 	f.BoolVar(allowDeletion, "allow-deletion", false, "confirm a shorter retention or lock; --dry-run lists the backups that expire")
-	return func() error {
+	resetFlag(f)
+	return func(kept bool) error {
 		if r.Directory == "" || r.When == "" {
 			return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
 		}
 		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
 			return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
 		}
-		if !f.Changed("keep") {
+		if !kept && !f.Changed("keep") {
 			r.Keep = 0 // so that the default does not silently replace a longer retention
 		}
 		var err error
 		if r.Zone, err = zoneOr(r.Zone); err != nil {
 			return err
 		}
-		r.Directory, r.OverdueAfterSeconds = filepath.Clean(r.Directory), int64(overdue/time.Second)
+		if r.Directory = filepath.Clean(r.Directory); !kept || f.Changed("overdue-after") {
+			r.OverdueAfterSeconds = int64(overdue / time.Second)
+		}
 		if _, err := r.Complete(); err != nil {
 			return usagef("%w", err)
 		}

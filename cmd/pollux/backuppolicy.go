@@ -20,24 +20,37 @@ func (p *program) backupPolicySetCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "set POLICY --to DIRECTORY --when SCHEDULE",
-		Short: "Create or replace a backup policy",
+		Short: "Create or change a backup policy",
 		Long: `Gives all guests (--all), or those with a --tag, the same backup plan, including guests created or tagged later.
 A guest's own plan takes precedence, then policies for a tag, then policies for all guests. Among equals the highest
---priority wins, then the first name. When a guest changes policy, its earlier backups are kept.`,
+--priority wins, then the first name. When a guest changes policy, its earlier backups are kept.
+For an existing policy, omitted settings stay.`,
 		Args: cobra.ExactArgs(1),
 	}
 	f := cmd.Flags()
 	complete := planFlags(f, &r.Plan, &r.AllowDeletion)
 	f.BoolVar(&all, "all", false, "select all guests with a writable disk")
 	f.StringVar(&r.Tag, "tag", "", "select the guests with this tag")
-	f.StringVar(&r.ExceptTag, "except-tag", "", "leave out the guests with this tag")
+	f.StringVar(&r.ExceptTag, "except-tag", "", `leave out the guests with this tag; "" for none`)
 	f.IntVar(&r.Priority, "priority", 0, "0 to 1000; the highest wins if several policies select a guest")
 	dryRunFlag(f, &r.DryRun)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if all == (r.Tag != "") {
+		old, err := findNamed(cmd.Context(), p.client().BackupPolicies, func(o console.BackupPolicyStatus) bool { return o.Name == args[0] })
+		if err != nil {
+			return err
+		}
+		tagged, kept := r.Tag != "", false
+		if old != nil {
+			kept = keepOmitted(cmd, &r.BackupPolicy, &old.Policy)
+			r.Revision, r.Reset = basedOn(old.Revision)
+		}
+		if all == tagged && (!kept || f.Changed("all") || f.Changed("tag")) {
 			return usagef("specify either --all or --tag TAG")
 		}
-		if err := complete(); err != nil {
+		if all {
+			r.Tag = ""
+		}
+		if err := complete(kept); err != nil {
 			return err
 		}
 		r.Name, r.Operator = args[0], operator()

@@ -34,7 +34,9 @@ time limit.`,
 		case from.IsZero() && since != "": // no time ago
 			from = time.Now()
 		}
-		o.r.Since = from.UTC().Truncate(time.Second)
+		if cmd.Flags().Changed("since") {
+			o.r.Since = from.UTC().Truncate(time.Second)
+		}
 		if o.r.Format != alert.FHIR && o.r.URL == "" && file == "" {
 			return nil
 		}

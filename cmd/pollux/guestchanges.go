@@ -84,7 +84,11 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 		}
 	}
 	add(!hardware.IsZero(), "hardware", func(dry bool) (*console.Guest, error) {
-		return client.SetHardware(ctx, name, console.SetHardwareRequest{Hardware: hardware, Operator: operator(), DryRun: dry})
+		q := console.SetHardwareRequest{Hardware: hardware, Operator: operator(), DryRun: dry}
+		if hardware.Trust != nil || hardware.Identity != nil {
+			q.Revision, q.Reset = basedOn(current().Revisions["hardware"])
+		}
+		return client.SetHardware(ctx, name, q)
 	})
 	add(given("cpu") || given("os"), "CPU model", func(dry bool) (*console.Guest, error) {
 		return client.SetCPU(ctx, name, console.SetCPURequest{Policy: c.cpu, HyperV: optional(given("os"), bool(c.windows)), Operator: operator(), DryRun: dry})
@@ -114,7 +118,11 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 		rule = c.rule.over(*cmp.Or(current().Pool, &console.Rule{}), given)
 	}
 	add(given("pool") || ruled, "placement", func(dry bool) (*console.Guest, error) {
-		return client.SetGuestPlacement(ctx, name, console.GuestPlacementRequest{Pool: rule, Operator: operator(), DryRun: dry})
+		q := console.GuestPlacementRequest{Pool: rule, Operator: operator(), DryRun: dry}
+		if rule != nil {
+			q.Revision, q.Reset = basedOn(current().Revisions["placement"])
+		}
+		return client.SetGuestPlacement(ctx, name, q)
 	})
 	add(given("hosts"), "--hosts", func(dry bool) (*console.Guest, error) {
 		return client.SetHosts(ctx, name, console.SetHostsRequest{Hosts: c.hosts, Wait: c.waiting(), Operator: operator(), DryRun: dry})

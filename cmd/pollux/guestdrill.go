@@ -48,7 +48,7 @@ cannot affect it or its clients. A real failover aborts the drill.
 
 A probe is ` + drill.ProbeForms + `. Commands must be defined under [drills.commands] in the configuration of the replica's host. Without
 --address and --probe, the settings of the scheduled drill, or else of the last drill, are used. With --schedule, drills
-run at those times instead of now.
+run at those times instead of now, and omitted settings of an existing schedule stay.
 
 With --compare, a second fork then receives the same frames as the running guest, and the report shows how long their
 responses matched. A difference does not fail the drill.
@@ -79,6 +79,7 @@ The exit code is 0 if the drill passed, 12 if it failed, and 13 if it was aborte
 	f.DurationVar(&o.compare, "compare", 0, "how long to compare a fork's responses with the guest's, e.g. 30s (0: skip)")
 	f.StringVar(&o.schedule, "schedule", "", `run drills on this schedule: `+schedule.Forms+`; "`+noSchedule+`" removes the schedule`)
 	f.StringVar(&o.zone, "zone", "", "time zone for --schedule, e.g. Europe/Berlin (default: local)")
+	resetFlag(f)
 	f.BoolVar(&o.stop, "stop", false, "abort the running drill")
 	dryRunFlag(f, &o.dryRun)
 	return p.withOutput(cmd)
@@ -115,20 +116,18 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// describeDrill is the drill that the options ask for. If they name no probe, what they leave out is as in the guest's usual drill.
-func (p *program) describeDrill(ctx context.Context, cmd *cobra.Command, name string, o drillOptions) (console.Drill, error) {
+// over returns a drill with the options that were given.
+func (o drillOptions) over(cmd *cobra.Command, d console.Drill) (console.Drill, error) {
 	if cmd.Flags().Changed("probe") {
-		return o.given, nil
+		d.Address, d.Probes = o.given.Address, o.given.Probes
 	}
-	g, err := p.client().Guest(ctx, name)
-	if err != nil {
-		return o.given, err
-	}
-	d := g.Drill.Usual()
 	if len(d.Probes) == 0 {
 		return d, usagef("the guest has no previous drill: specify --address and --probe")
 	}
-	d.From, d.TimeoutSeconds, d.RoomBytes = cmp.Or(o.given.From, d.From), cmp.Or(o.given.TimeoutSeconds, d.TimeoutSeconds), cmp.Or(o.given.RoomBytes, d.RoomBytes)
+	d.TimeoutSeconds, d.RoomBytes = cmp.Or(o.given.TimeoutSeconds, d.TimeoutSeconds), cmp.Or(o.given.RoomBytes, d.RoomBytes)
+	if cmd.Flags().Changed("from") {
+		d.From = o.given.From
+	}
 	if cmd.Flags().Changed("card") {
 		d.Card = o.given.Card
 	}
@@ -141,7 +140,15 @@ func (p *program) describeDrill(ctx context.Context, cmd *cobra.Command, name st
 func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 	ctx, cancel := ask(cmd)
 	defer cancel()
-	d, err := p.describeDrill(ctx, cmd, name, o)
+	var usual console.Drill
+	if !cmd.Flags().Changed("probe") {
+		g, err := p.client().Guest(ctx, name)
+		if err != nil {
+			return err
+		}
+		usual = g.Drill.Usual()
+	}
+	d, err := o.over(cmd, usual)
 	if err != nil {
 		return err
 	}
@@ -214,11 +221,21 @@ func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (e
 	defer cancel()
 	q := console.DrillPlanRequest{Operator: operator(), DryRun: o.dryRun}
 	if o.schedule != noSchedule {
-		q.Schedule = o.schedule
-		if q.Zone, err = zoneOr(o.zone); err != nil {
+		g, err := p.client().Guest(ctx, name)
+		if err != nil {
 			return err
 		}
-		if q.Drill, err = p.describeDrill(ctx, cmd, name, o); err != nil {
+		if g.Drill != nil && g.Drill.Plan != nil && !isReset(cmd) {
+			q.Drill, q.Zone = g.Drill.Plan.Request, cmp.Or(g.Drill.Plan.Zone, "UTC")
+		} else if !cmd.Flags().Changed("probe") {
+			q.Drill = g.Drill.Usual()
+		}
+		q.Schedule = o.schedule
+		q.Revision, q.Reset = basedOn(g.Revisions["drill-plan"])
+		if q.Zone, err = zoneOr(cmp.Or(o.zone, q.Zone)); err != nil {
+			return err
+		}
+		if q.Drill, err = o.over(cmd, q.Drill); err != nil {
 			return err
 		}
 	}

@@ -103,21 +103,34 @@ func (p *program) snapshotScheduleCommand() *cobra.Command {
 		Use:   "schedule NAME --when SCHEDULE --keep TIME",
 		Short: "Schedule automatic snapshots",
 		Long: `Takes the first snapshot immediately and the rest on schedule while the guest runs. Each is deleted after --keep, but not
-while the guest is stopped or too few newer ones exist. A missed snapshot raises an alarm. This replaces the guest's existing schedule.`,
+while the guest is stopped or too few newer ones exist. A missed snapshot raises an alarm. For an existing schedule, omitted settings stay.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "") {
-				return usagef("specify --keep and --when (such as %s), or only --off", schedule.Forms)
-			}
+			var kept bool
 			if !off {
+				g, err := p.currentGuest(cmd)
+				if err != nil {
+					return err
+				}
+				if r.Revision, r.Reset = basedOn(g.Revisions["snapshot-schedule"]); g.SnapshotSchedule != nil {
+					kept = keepOmitted(cmd, &r.SnapshotPlan, &g.SnapshotSchedule.Plan)
+				}
+			}
+			if keep != "" {
 				d, err := keepTime(keep)
 				if err != nil {
 					return err
 				}
+				r.KeepSeconds = int64(d / time.Second)
+			}
+			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "" && r.KeepSeconds == 0) {
+				return usagef("specify --keep and --when (such as %s), or only --off", schedule.Forms)
+			}
+			if !off && !kept { // the daemon checks a change
+				var err error
 				if r.Zone, err = zoneOr(r.Zone); err != nil {
 					return err
 				}
-				r.KeepSeconds = int64(d / time.Second)
 				if _, err := r.Complete(); err != nil {
 					return usagef("%w", err)
 				}
@@ -137,6 +150,7 @@ while the guest is stopped or too few newer ones exist. A missed snapshot raises
 	f.BoolVar(&r.NoFreeze, "no-freeze", false, "do not freeze (quiesce) the guest's file systems")
 	lockFlag(f, &r.LockSeconds)
 	f.BoolVar(&r.AllowDeletion, "allow-deletion", false, "confirm a shorter lock for future snapshots")
+	resetFlag(f)
 	f.BoolVar(&off, "off", false, "remove the schedule; existing snapshots are kept until they expire")
 	dryRunFlag(f, &r.DryRun)
 	return cmd

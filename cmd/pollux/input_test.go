@@ -30,6 +30,10 @@ func mockDaemon(t *testing.T, h http.HandlerFunc) {
 
 func TestSecretsAsWindowsSavesThem(t *testing.T) {
 	mockDaemon(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			io.WriteString(w, "[]")
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
 		w.WriteHeader(http.StatusConflict)
 		json.NewEncoder(w).Encode(console.Errorf(console.CodeRefused, "%s", body))

@@ -34,14 +34,15 @@ Exit code 9 means that the host has the last good disk copy of a guest that shou
 code 6 means that some guests did not leave within --wait (5 minutes by default); they leave as soon as they can.
 --dry-run shows the effect on each guest.
 
-With --until or --for, maintenance ends automatically. Running the command again replaces or clears the end time.`,
+With --until or --for, maintenance ends automatically. If you run the command again, the end time and the note stay
+unless you give new ones or --reset.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, until, err := t.span(time.Now())
 			if err != nil {
 				return err
 			}
-			q := console.MaintenanceRequest{On: true, Until: until, Note: note, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun}
+			q := console.MaintenanceRequest{On: true, Until: until, Note: note, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun, Reset: isReset(cmd)}
 			m, err := p.client().Maintain(cmd.Context(), args[0], q)
 			if err != nil {
 				return err
@@ -52,6 +53,7 @@ With --until or --for, maintenance ends automatically. Running the command again
 	}
 	o.flags(cmd, true)
 	t.flags(cmd)
+	resetFlag(cmd.Flags())
 	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status")
 	return p.withOutput(cmd)
 }

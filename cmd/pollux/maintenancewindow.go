@@ -71,7 +71,7 @@ is powered off or restarted. Times that daylight saving skips are rejected, and 
 			if t.from == "" || until.IsZero() {
 				return usagef("--from and either --until or --for are required; to start now, use `pollux host maintenance on HOST`")
 			}
-			m, err := p.client().PlanMaintenance(cmd.Context(), args[0], console.PlanMaintenanceRequest{From: from, Until: until, Note: note, Operator: operator(), DryRun: o.dryRun})
+			m, err := p.client().PlanMaintenance(cmd.Context(), args[0], console.PlanMaintenanceRequest{From: from, Until: until, Note: note, Operator: operator(), DryRun: o.dryRun, Reset: note == "" && cmd.Flags().Changed("note")})
 			if err != nil {
 				return err
 			}
@@ -82,7 +82,7 @@ is powered off or restarted. Times that daylight saving skips are rejected, and 
 	o.flags(cmd, false)
 	t.flags(cmd)
 	cmd.Flags().StringVar(&t.from, "from", "", "start time, e.g. "+schedule.MomentForms)
-	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status")
+	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status; that of an existing window stays if omitted")
 	return p.withOutput(cmd)
 }
 

@@ -141,13 +141,19 @@ func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []stri
 func (p *program) guestPlacementCommand() *cobra.Command {
 	var o order
 	var rule ruleOptions
-	cmd := p.mutation("placement", "Set automatic or fixed placement for a guest", `With "pool", the cluster chooses the guest's hosts according to an affinity rule. "fixed" pins the current hosts. The
-flags replace the entire rule, so omitted parts are cleared. "pollux placement plan" shows the effect.`, &o, false,
+	cmd := p.mutation("placement", "Set automatic or fixed placement for a guest", `With "pool", the cluster chooses the guest's hosts according to an affinity rule. "fixed" pins the current hosts. Omitted
+parts of the rule stay; an empty value, as in --apart "", clears one. "pollux placement plan" shows the effect.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			q := console.GuestPlacementRequest{Operator: operator(), DryRun: o.dryRun}
 			switch kind := cmd.Flags().Arg(1); {
 			case kind == "pool":
+				g, err := p.currentGuest(cmd)
+				if err != nil {
+					return nil, err
+				}
+				keepOmitted(cmd, &rule.Rule, g.Pool)
 				q.Pool = &rule.Rule
+				q.Revision, q.Reset = basedOn(g.Revisions["placement"])
 			case kind != "fixed":
 				return nil, usagef("%q: expected pool or fixed", kind)
 			case rule.given():
@@ -156,6 +162,7 @@ flags replace the entire rule, so omitted parts are cleared. "pollux placement p
 			return p.client().SetGuestPlacement(ctx, name, q)
 		})
 	rule.flags(cmd.Flags())
+	resetFlag(cmd.Flags())
 	cmd.Use, cmd.Args = "placement NAME pool|fixed", cobra.ExactArgs(2)
 	return cmd
 }

@@ -182,7 +182,8 @@ func (o *objectiveTime) Set(text string) error {
 }
 
 func (p *program) guestObjectiveCommand() *cobra.Command {
-	var dryRun, countMaintenance bool
+	var dryRun bool
+	var objective console.Objective
 	cmd := &cobra.Command{
 		Use:   "objective NAME TIME|none",
 		Short: "Set a guest's maximum unprotected time per month",
@@ -198,11 +199,18 @@ remainder.`,
 			if err := o.Set(args[1]); err != nil {
 				return usagef("%s: %w", args[1], err)
 			}
-			c, err := p.client().SetObjective(cmd.Context(), args[0], console.SetObjectiveRequest{UnprotectedMaxSeconds: int64(o), CountMaintenance: countMaintenance, Operator: operator(), DryRun: dryRun})
+			g, err := p.currentGuest(cmd)
+			if err != nil {
+				return err
+			}
+			keepOmitted(cmd, &objective, g.Objective)
+			r := console.SetObjectiveRequest{UnprotectedMaxSeconds: int64(o), CountMaintenance: objective.CountMaintenance, Operator: operator(), DryRun: dryRun}
+			r.Revision, r.Reset = basedOn(g.Revisions["objective"])
+			c, err := p.client().SetObjective(cmd.Context(), args[0], r)
 			return p.respond(cmd, c, err, func(w io.Writer) { writeObjective(w, c, dryRun) })
 		},
 	}
-	cmd.Flags().BoolVar(&countMaintenance, "count-maintenance", false, "also count time during host maintenance")
+	cmd.Flags().BoolVar(&objective.CountMaintenance, "count-maintenance", false, "also count time during host maintenance; stays until --count-maintenance=false")
 	dryRunFlag(cmd.Flags(), &dryRun)
 	return p.withOutput(cmd)
 }

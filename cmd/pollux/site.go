@@ -43,15 +43,27 @@ func optionBytes(option, text string) (int64, error) {
 	return int64(n), nil
 }
 
-// setSite gives the order for the settings of a site.
-func (p *program) setSite(cmd *cobra.Command, r console.SetSiteRequest, maxAge string) (_ *console.SiteSet, err error) {
+// siteRequest begins the request for a site with the settings that both directions share. It also returns the current settings, which are
+// zero for a new site.
+func (p *program) siteRequest(cmd *cobra.Command, name, maxAge string) (r console.SetSiteRequest, current console.SiteSettings, err error) {
+	r.Name, r.Operator, r.DryRun = name, operator(), isDryRun(cmd)
 	if r.MaxAgeSeconds, err = optionSeconds("max-age", maxAge); err != nil {
-		return nil, err
+		return r, current, err
 	}
+	t, err := findNamed(cmd.Context(), p.client().Sites, func(t console.Site) bool { return t.Name == name })
+	if t == nil {
+		return r, current, err
+	}
+	if r.Revision, r.Reset = basedOn(t.Revision); !cmd.Flags().Changed("max-age") && !isReset(cmd) {
+		r.MaxAgeSeconds = t.MaxAgeSeconds
+	}
+	return r, t.Settings, nil
+}
+
+func (p *program) setSite(cmd *cobra.Command, r console.SetSiteRequest) (*console.SiteSet, error) {
 	if err := r.Complete(); err != nil {
 		return nil, usagef("%w", err)
 	}
-	r.Operator, r.DryRun = operator(), isDryRun(cmd)
 	return p.client().SetSite(cmd.Context(), r)
 }
 
@@ -61,33 +73,49 @@ func maxAgeFlag(cmd *cobra.Command) *string {
 
 func (p *program) siteAcceptCommand() *cobra.Command {
 	var from console.SiteFrom
-	var dir, quota, keep, file string
+	var quota, keep, file string
 	var allowDeletion bool
 	cmd := &cobra.Command{
 		Use: "accept NAME --directory DIRECTORY --quota SIZE --token-file FILE", Short: "Accept site copies from another site on this host",
 		Long: `This host receives the copies at its api_address. The token permits only uploading copies and cannot be retrieved later.
-Running the command again updates the settings and replaces the token.`,
+For an existing site, omitted settings stay, and only --token-file replaces the token.`,
 		Args: cobra.ExactArgs(1),
 	}
 	maxAge := maxAgeFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if dir == "" || quota == "" || file == "" {
+		r, current, err := p.siteRequest(cmd, args[0], *maxAge)
+		if err != nil {
+			return err
+		}
+		kept := keepOmitted(cmd, &from, current.From)
+		if from.Directory == "" || quota == "" && !kept || file == "" && current.From == nil {
 			return usagef("--directory, --quota and --token-file are required")
 		}
-		if from.Directory = filepath.Clean(dir); from.ReuseBackups != "" {
+		if from.Directory = filepath.Clean(from.Directory); from.ReuseBackups != "" {
 			from.ReuseBackups = filepath.Clean(from.ReuseBackups)
 		}
-		if from.QuotaBytes, err = optionBytes("quota", quota); err != nil {
-			return err
+		if quota != "" {
+			if from.QuotaBytes, err = optionBytes("quota", quota); err != nil {
+				return err
+			}
 		}
-		if from.KeepSeconds, err = optionSeconds("keep", keep); err != nil {
-			return err
+		if !kept || cmd.Flags().Changed("keep") {
+			if from.KeepSeconds, err = optionSeconds("keep", keep); err != nil {
+				return err
+			}
+		}
+		if r.From, r.AllowDeletion, r.KeepToken = &from, allowDeletion, file == ""; r.KeepToken {
+			set, err := p.setSite(cmd, r)
+			if err != nil || r.DryRun {
+				return p.wouldDo(cmd, set, err, "change the settings of site "+args[0])
+			}
+			return p.write(cmd.OutOrStdout(), set, func(w io.Writer) { fmt.Fprintf(w, "site %s: settings changed; its token stays\n", plain.Text(args[0])) })
 		}
 		to, err := newTokenFile(file)
 		if err != nil {
 			return err
 		}
-		set, err := p.setSite(cmd, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: args[0], From: &from}, AllowDeletion: allowDeletion}, *maxAge)
+		set, err := p.setSite(cmd, r)
 		if err != nil {
 			return errors.Join(err, to.discard())
 		}
@@ -102,7 +130,7 @@ Running the command again updates the settings and replaces the token.`,
 		})
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "directory", "", "existing directory for the site copies")
+	f.StringVar(&from.Directory, "directory", "", "existing directory for the site copies")
 	f.StringVar(&quota, "quota", "", "disk space limit for the site copies, e.g. 2T")
 	f.StringVar(&keep, "keep", fmt.Sprintf("%.0fd", site.DefaultKeep.Hours()/24), "minimum retention of the site copies")
 	calendarFlags(f, &from.Calendar)
@@ -111,22 +139,36 @@ Running the command again updates the settings and replaces the token.`,
 	f.BoolVar(&from.ReuseDisks, "reuse-disks", false, "for failback: reuse data from the disks of deleted guests with the same names on this host")
 	f.StringVar(&from.ReuseBackups, "reuse-backups", "", "for failback: reuse data from the guests' newest backups in this directory")
 	f.StringVar(&file, "token-file", "", "write the token to this new file")
+	resetFlag(f)
 	return p.withOutput(withDryRun(cmd))
 }
 
 func (p *program) siteSendCommand() *cobra.Command {
 	var to console.SiteTo
 	var rate, file string
+	var all bool
 	cmd := &cobra.Command{
 		Use: "send NAME --address ADDRESS --token-file FILE", Short: "Send scheduled backups to another site",
 		Long: `Sends every backup created by a backup plan to the site that issued the token with "pollux site accept". Interrupted
-transfers resume. To update the settings, run the command again; no token is needed.`,
+transfers resume. For an existing site, omitted settings and the token stay.`,
 		Args: cobra.ExactArgs(1),
 	}
 	maxAge := maxAgeFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		r := console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: args[0], To: &to}}
-		if rate != "" {
+		if all == (len(to.Guests) > 0) && (all || cmd.Flags().Changed("guest")) { // an empty variable must not select all guests
+			return usagef("specify either --guest with names, or --all-guests")
+		}
+		r, current, err := p.siteRequest(cmd, args[0], *maxAge)
+		if err != nil {
+			return err
+		}
+		keepOmitted(cmd, &to, current.To)
+		if r.To = &to; all {
+			to.Guests = nil
+		}
+		if rate == "0" {
+			to.RateBytes = 0
+		} else if rate != "" {
 			if to.RateBytes, err = optionBytes("rate", rate); err != nil {
 				return err
 			}
@@ -136,7 +178,7 @@ transfers resume. To update the settings, run the command again; no token is nee
 				return err
 			}
 		}
-		set, err := p.setSite(cmd, r, *maxAge)
+		set, err := p.setSite(cmd, r)
 		if err != nil || isDryRun(cmd) {
 			return p.wouldDo(cmd, set, err, "send scheduled backups to site "+args[0])
 		}
@@ -147,8 +189,10 @@ transfers resume. To update the settings, run the command again; no token is nee
 	f := cmd.Flags()
 	f.StringVar(&to.Address, "address", "", "api_address of the receiving host, as reachable from this site")
 	f.StringVar(&file, "token-file", "", "file with the token from the receiving site")
-	f.StringVar(&rate, "rate", "", "bandwidth limit in bytes per second, e.g. 2M (default: unlimited)")
-	f.StringSliceVar(&to.Guests, "guest", nil, "send only these guests (default: all with a backup plan)")
+	f.StringVar(&rate, "rate", "", "bandwidth limit in bytes per second, e.g. 2M; 0 is unlimited")
+	f.StringSliceVar(&to.Guests, "guest", nil, "send only these guests")
+	f.BoolVar(&all, "all-guests", false, "send all guests with a backup plan, as a new site does by default")
+	resetFlag(f)
 	return p.withOutput(withDryRun(cmd))
 }
 

@@ -307,6 +307,19 @@ func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token
 	return token, s.p.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
+// Reconfigure gives an accepted site the settings of t. Its token stays as it is, and so does the refusal after a takeover.
+func (s *Sites) Reconfigure(ctx context.Context, t site.Site, operator string) error {
+	old, err := s.Find(t.Name)
+	if err != nil {
+		return err
+	}
+	old.Settings = t.Settings
+	if err := s.change(ctx, t.Name, &old, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
+		return err
+	}
+	return s.p.Catalog.ApplySiteLocks(ctx, t.Name)
+}
+
 // CheckSend returns the site for Send. It is asked now, while somebody is there to hear the answer. Without a token it keeps the one that it has.
 func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) (t site.Site, err error) {
 	old, err := s.replaced(set)
@@ -324,6 +337,9 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 		return t, refusal.Errorf("the token is from this cluster: run this command at the site that runs the guests")
 	}
 	for _, guest := range set.To.Guests {
+		if old.To != nil && slices.Contains(old.To.Guests, guest) { // it may have been deleted since
+			continue
+		}
 		a, err := s.p.Node.Find(guest)
 		if err != nil {
 			return t, err

@@ -107,5 +107,6 @@ func (s *State) staysAdopted(policy string, next Plan) bool {
 // PolicyStatus is a policy with the guests that follow it.
 type PolicyStatus struct {
 	Policy
-	Guests []string `json:"guests"`
+	Revision string   `json:"revision,omitempty"` // of its settings
+	Guests   []string `json:"guests"`
 }

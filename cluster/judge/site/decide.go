@@ -85,6 +85,7 @@ func StartOrder(after map[string][]string) (order []string) {
 // Status is a site as people see it.
 type Status struct {
 	Settings
+	Revision  string    `json:"revision,omitempty"` // of its settings
 	Revoked   bool      `json:"revoked,omitempty"`
 	TakenOver time.Time `json:"taken_over,omitzero"` // when its guests were taken over here
 	Copies    []Copy    `json:"copies"`

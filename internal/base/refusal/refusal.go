@@ -17,7 +17,7 @@ var (
 	ErrUnprotected = errors.New("the guest is not protected")
 	ErrTimeout     = errors.New("timed out")
 	// ErrOutdated says that the request is based on a revision that is no longer current.
-	ErrOutdated = errors.New("the guest's hardware was changed meanwhile: read it again, and repeat the change")
+	ErrOutdated = errors.New("the settings were changed meanwhile: read them again, and repeat the change")
 	// ErrNoGuests refuses what only a host can do.
 	ErrNoGuests = errors.New("a witness runs no guests")
 	// ErrEnding says that the daemon is ending, and begins nothing any more.

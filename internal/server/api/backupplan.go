@@ -8,6 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
 	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
 	"github.com/pollux-ha/pollux/internal/base/refusal"
@@ -17,6 +18,15 @@ var SetBackupPlan = declare(Declaration{
 	Name: "set-backup-plan", Route: "POST /api/v1/guests/{name}/backup-plan", Summary: "Set a guest's backup plan",
 	Roles: admins, Level: 3,
 	Audit: logged("set", "set", "the backup plan of {guest}", opinfo.Data),
+	replaces: guestResource("", backupplan.PlanKind, func(g *console.Guest) string {
+		b := cmp.Or(g.Backups, &console.Backups{})
+		return revisionOf(g.Assignment.Created, b.Plan, b.Policy)
+	}, func(g *console.Guest, _ any) any {
+		if b := g.Backups; b != nil && b.Plan != nil && b.Policy == "" {
+			return b.Plan
+		}
+		return nil
+	}),
 }, func(c *call, q *console.SetBackupPlanRequest, b *console.Backups) (action, error) {
 	plan, err := q.Complete()
 	if err != nil {

@@ -17,13 +17,26 @@ import (
 )
 
 func (s *Server) backupPolicies(*http.Request) (any, error) {
-	return s.d.Guests().Backups.Policies(), nil
+	all := s.d.Guests().Backups.Policies()
+	for i := range all {
+		all[i].Revision = revisionOf(all[i].Policy)
+	}
+	return all, nil
 }
 
 var SetBackupPolicy = declare(Declaration{
 	Name: "set-backup-policy", Route: "POST /api/v1/backup-policies", Summary: "Set a backup plan for all guests or for a tag",
 	Roles: admins, Level: 4,
 	Audit: logged("set", "set", "the backup policy[ {policy}]", opinfo.Data),
+	replaces: resourceOf(func(c *call, q *console.SetBackupPolicyRequest) state {
+		c.watch(backupplan.PolicyKind, q.Name)
+		for _, p := range c.Backups.Policies() {
+			if p.Name == q.Name {
+				return state{revisionOf(p.Policy), p.Policy}
+			}
+		}
+		return absent
+	}),
 }, func(c *call, q *console.SetBackupPolicyRequest, out *console.BackupPolicyChange) (action, error) {
 	p, err := q.Complete()
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 var SetCDROM = declare(Declaration{
 	Name: "set-cdrom", Route: "POST /api/v1/guests/{name}/cdrom", Summary: "Change the ISO image in a guest's CD-ROM drive",
 	Roles: admins, Level: 2,
-	Audit:   logged("set", "set", "the CD-ROM of {guest}[ to {medium}][ (it was {before})]", 0),
-	Aliases: aliases{"set-second-cdrom": logged("set", "set", "the second CD-ROM of {guest}[ to {medium}][ (it was {before})]", 0)},
+	Audit:    logged("set", "set", "the CD-ROM of {guest}[ to {medium}][ (it was {before})]", 0),
+	Aliases:  aliases{"set-second-cdrom": logged("set", "set", "the second CD-ROM of {guest}[ to {medium}][ (it was {before})]", 0)},
+	replaces: guestSetting(pact.SetCDROM),
 }, func(c *call, q *console.SetCDROMRequest, _ *console.Guest) (action, error) {
 	if q.Medium != "" {
 		if err := invalid(pact.CheckMedium(q.Medium)); err != nil {

@@ -46,8 +46,9 @@ func (s *Server) hostCPU(name string) *console.CPU {
 
 var SetCPU = declare(Declaration{
 	Name: "set-cpu", Route: "POST /api/v1/guests/{name}/cpu", Summary: "Set a stopped guest's CPU model",
-	Roles: admins,
-	Audit: logged("set", "set", "the CPU model of {guest}[ to {policy}]", 0),
+	Roles:    admins,
+	Audit:    logged("set", "set", "the CPU model of {guest}[ to {policy}]", 0),
+	replaces: guestSetting(pact.SetCPU),
 }, func(c *call, q *console.SetCPURequest, g *console.Guest) (action, error) {
 	if _, err := cpu.ParsePolicy(q.Policy); err != nil {
 		return nil, invalid(err)

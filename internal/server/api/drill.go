@@ -44,6 +44,12 @@ var ScheduleDrills = declare(Declaration{
 	Name: "plan-drills", Route: "POST /api/v1/guests/{name}/drill-plan", Summary: "Set or remove a guest's drill schedule",
 	Roles: admins, Level: 2,
 	Audit: logged("set", "set", "the drill schedule of {guest}[ to {schedule}]", 0),
+	replaces: guestDocument(drill.PlanKind, func(g *console.Guest) any {
+		if g.Drill == nil || g.Drill.Plan == nil {
+			return nil
+		}
+		return console.DrillPlanRequest{Drill: g.Drill.Plan.Request, Schedule: g.Drill.Plan.Schedule, Zone: g.Drill.Plan.Zone}
+	}),
 }, func(c *call, q *console.DrillPlanRequest, out *console.DrillPlanned) (_ action, err error) {
 	plan := drill.Plan{Schedule: q.Schedule, Zone: q.Zone, Request: q.Drill}
 	out.Plan, err = c.Control.CheckDrillPlan(c.name, plan)

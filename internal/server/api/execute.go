@@ -58,6 +58,8 @@ type call struct {
 	before   pact.Assignment // the guest in the route, as the request found it
 	response any             // an action may replace it with a stream
 	warnings []string        // are added to the response
+	// conditional is ctx with the preconditions of what the operation replaces.
+	conditional context.Context
 
 	// A check may change these.
 	conflict overlap.Request  // what is checked against running operations; zero: nothing

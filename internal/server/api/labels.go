@@ -8,7 +8,8 @@ import (
 var SetLabels = declare(Declaration{
 	Name: "set-labels", Route: "POST /api/v1/guests/{name}/labels", Summary: "Set a guest's tags or note",
 	Roles: staff, Level: 2,
-	Audit: logged("set", "set", "the tags and the note of {guest}[ (tags: {tags})]", 0),
+	Audit:    logged("set", "set", "the tags and the note of {guest}[ (tags: {tags})]", 0),
+	replaces: guestResource("", labels.Kind, func(g *console.Guest) string { return revisionOf(g.Assignment.Created, g.Tags, g.Note) }, nil),
 }, func(c *call, q *console.LabelsRequest, g *console.Guest) (action, error) {
 	if err := c.describe(g); err != nil {
 		return nil, err

@@ -28,6 +28,17 @@ var SetMaintenance = declare(Declaration{
 		"maintenance of a host begins": logged("begin", "began", "the maintenance of {name}[, a host of {guest}][, with the note {note}]", 0),
 		"maintenance of a host ends":   logged("end", "ended", "the maintenance of {name}", 0),
 	},
+	replaces: resourceOf(func(c *call, q *console.MaintenanceRequest) state {
+		s, work, window := c.maintenanceState(maintenance.Kind)
+		if q.On && work.Name != "" {
+			kept := console.MaintenanceRequest{Note: work.Note}
+			if work.Timed && window != nil && time.Now().Before(window.Until) {
+				kept.Until = window.Until
+			}
+			s.kept = kept
+		}
+		return s
+	}),
 }, func(c *call, q *console.MaintenanceRequest, out *console.HostMaintenance) (_ action, err error) {
 	members, timed := c.d.Members(), !q.Until.IsZero()
 	*out = console.HostMaintenance{Host: c.name, On: q.On, Guests: []console.GuestFate{}}
@@ -62,6 +73,20 @@ var SetMaintenance = declare(Declaration{
 		return c.awaitEmpty(c.ctx, c.name, cmp.Or(seconds(q.WaitSeconds), noDeadline))
 	}, err
 })
+
+// maintenanceRevision covers a host's maintenance and its window, which may be nil.
+func maintenanceRevision(work maintenance.Host, w *maintenanceplan.Window) string {
+	w = cmp.Or(w, &maintenanceplan.Window{})
+	return revisionOf(work, w.From, w.Until, w.Note)
+}
+
+// maintenanceState reads the maintenance and the window of the host in the route, for a request that replaces the document of a kind.
+func (c *call) maintenanceState(kind string) (state, maintenance.Host, *maintenanceplan.Window) {
+	c.watch(kind, c.name)
+	work, _ := maintenance.Of(c.d.Node().Document(maintenance.Kind, c.name))
+	window := maintenanceplan.WindowOf(c.d.Node().Document(maintenanceplan.WindowKind, c.name))
+	return state{revision: maintenanceRevision(work, window)}, work, window
+}
 
 // awaitEmpty waits until no guest runs on a host.
 func (s *Server) awaitEmpty(ctx context.Context, host string, limit time.Duration) error {

@@ -12,6 +12,12 @@ var SetObjective = declare(Declaration{
 	Name: "set-objective", Route: "POST /api/v1/guests/{name}/objective", Summary: "Set how long a guest may be unprotected or down in a month",
 	Roles: admins, Level: 2,
 	Audit: logged("set", "set", "the objective of {guest}[ to {unprotected_max_seconds} seconds without protection]", 0),
+	replaces: guestDocument(coverage.ObjectiveKind, func(g *console.Guest) any {
+		if g.Objective == nil {
+			return nil
+		}
+		return g.Objective
+	}),
 }, func(c *call, q *console.SetObjectiveRequest, out *console.Coverage) (action, error) {
 	o := coverage.Objective{UnprotectedMaxSeconds: q.UnprotectedMaxSeconds, CountMaintenance: q.CountMaintenance}
 	if q.UnprotectedMaxSeconds != 0 {

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
+	"io"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -34,6 +36,7 @@ type Declaration struct {
 	Quiet   bool    // a success is logged only if the action has recorded it: it is mostly a query, or keystrokes
 	Secret  bool    // an error may quote a password or token, so only its code is logged
 
+	replaces *resource     // the settings that it overwrites; its request then has a Revision
 	goal     goal          // completes its task, unless a host runs and ends that
 	anyGuest bool          // the guest in the route need not exist
 	stream   *openapi.Body // the response, if it is not JSON
@@ -76,13 +79,24 @@ func declare[Q, A any](d Declaration, check func(c *call, q *Q, response *A) (ac
 		}
 	}
 	e.handle = func(s *Server, r *http.Request) (any, error) {
+		var body bytes.Buffer
+		if d.replaces != nil {
+			r.Body = io.NopCloser(io.TeeReader(r.Body, &body))
+		}
 		q, err := readRequest(r)
 		if err != nil {
 			return nil, err
 		}
 		response := new(A)
 		c := &call{Server: s, Guests: s.d.Guests(), envelope: envelopeOf(&q), op: &d, r: r, ctx: r.Context(), name: r.PathValue("name"), response: response}
-		err = c.execute(func() (action, error) { return check(c, &q, response) })
+		err = c.execute(func() (action, error) {
+			if d.replaces != nil {
+				if err := c.rebase(&q, body.Bytes()); err != nil {
+					return nil, err
+				}
+			}
+			return check(c, &q, response)
+		})
 		return c.response, err
 	}
 	declared = append(declared, e)
@@ -106,4 +120,10 @@ func (o Operation[Q]) Request(target string, q Q) Request {
 // SetDryRun turns the request into a dry run, or back.
 func (r Request) SetDryRun(dry bool) {
 	reflect.ValueOf(r.Body).Elem().FieldByName("DryRun").SetBool(dry)
+}
+
+// FromForm marks a request that has all settings of its operation, as they were at a revision. Other operations ignore it.
+func (r Request) FromForm(revision string) Request {
+	*field[string](r.Body, "Revision"), *field[bool](r.Body, "Reset") = revision, revision != ""
+	return r
 }

@@ -20,7 +20,7 @@ func (s *Server) placement(r *http.Request) (any, error) {
 }
 
 func (s *Server) planFor(r *http.Request, c placer.Settings) (*console.Placement, error) {
-	out := &console.Placement{On: c.On, PatienceSeconds: c.PatienceSeconds, Steps: []console.PlacementStep{}}
+	out := &console.Placement{On: c.On, PatienceSeconds: c.PatienceSeconds, Revision: revisionOf(c), Steps: []console.PlacementStep{}}
 	v, err := s.viewFor(r)
 	if err != nil {
 		return out, err
@@ -42,6 +42,11 @@ var SetPlacement = declare(Declaration{
 		"placement off": logged("switch", "switched", "placement off", 0),
 		"place":         logged("place", "began to place", "{guest}[: it {step}][, because {reason}]", 0),
 	},
+	replaces: resourceOf(func(c *call, _ *console.PlacementRequest) state {
+		c.watch(placer.Kind, placer.SettingsName)
+		now := c.d.Placer().Settings()
+		return state{revisionOf(now), console.PlacementRequest{On: now.On}}
+	}),
 }, func(c *call, q *console.PlacementRequest, out *console.Placement) (action, error) {
 	settings := c.d.Placer().Settings()
 	if settings.On = q.On; q.PatienceSeconds != 0 {
@@ -69,6 +74,12 @@ var SetGuestPlacement = declare(Declaration{
 	Name: "set-placement", Route: "POST /api/v1/guests/{name}/placement", Summary: "Add a guest to the pool, or pin its hosts",
 	Roles: admins, Level: 3,
 	Audit: logged("set", "set", "the placement of {guest}[ to {placement}][ (it was {before})]", 0),
+	replaces: guestDocument(placer.RuleKind, func(g *console.Guest) any {
+		if g.Pool == nil {
+			return nil
+		}
+		return console.GuestPlacementRequest{Pool: g.Pool}
+	}),
 }, func(c *call, q *console.GuestPlacementRequest, g *console.Guest) (action, error) {
 	if q.Pool != nil {
 		if err := c.checkRule(c.r, c.name, q.Pool); err != nil {

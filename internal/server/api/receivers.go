@@ -37,7 +37,7 @@ func pagesOf(own Door, doors []Door, alive []string) (all []string) {
 }
 
 func (s *Server) asReceiver(e desk.Entry) console.Receiver {
-	r := console.Receiver{Settings: e.Settings, By: e.Record.By, Open: e.Record.Told()}
+	r := console.Receiver{Settings: e.Settings, Revision: revisionOf(e.Settings), By: e.Record.By, Open: e.Record.Told()}
 	if e.Record.At != 0 {
 		r.Last = time.Unix(e.Record.At, 0).UTC()
 	}
@@ -105,9 +105,20 @@ func (s *Server) receivers(*http.Request) (any, error) {
 }
 
 var AddReceiver = declare(Declaration{
-	Name: "add a receiver of alerts", Route: "POST /api/v1/receivers", Summary: "Add or replace an alert receiver",
+	Name: "add a receiver of alerts", Route: "POST /api/v1/receivers", Summary: "Add or change an alert receiver",
 	Roles: admins, Level: 2, Secret: true,
 	Audit: logged("add", "added", "an alert receiver[, {name}]", 0),
+	replaces: resourceOf(func(c *call, q *console.AddReceiverRequest) state {
+		c.watch(desk.ReceiverKind, q.Name)
+		switch e, err := c.overview.Desk().Find(q.Name); {
+		case err != nil:
+			return absent
+		case !q.Replace || q.Kind != "" && q.Kind != e.Kind:
+			return state{revision: revisionOf(e.Settings)}
+		default:
+			return state{revisionOf(e.Settings), console.AddReceiverRequest{Receiver: alert.Receiver{Settings: e.KeptWith(q.Format)}, KeepSecrets: true}}
+		}
+	}),
 }, func(c *call, q *console.AddReceiverRequest, out *console.Receiver) (action, error) {
 	if q.Replace && q.KeepSecrets {
 		e, err := c.overview.Desk().Find(q.Name)

@@ -13,6 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
+	"github.com/pollux-ha/pollux/cluster/judge/snapshotplan"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
 )
@@ -135,6 +136,12 @@ var ScheduleSnapshots = declare(Declaration{
 	Roles: admins, Level: 3,
 	Audit:   logged("set", "set", "the snapshot schedule of {guest}", opinfo.Data),
 	Aliases: aliases{"unschedule-snapshots": logged("remove", "removed", "the snapshot schedule of {guest}", 0)},
+	replaces: guestDocument(snapshotplan.PlanKind, func(g *console.Guest) any {
+		if g.SnapshotSchedule == nil {
+			return nil
+		}
+		return g.SnapshotSchedule.Plan
+	}),
 }, func(c *call, q *console.ScheduleSnapshotsRequest, out *console.SnapshotsScheduled) (_ action, err error) {
 	out.Schedule, err = c.Snapshots.Set(c.ctx, c.name, q.SnapshotPlan, q.Operator, true)
 	if err == nil {

@@ -77,7 +77,7 @@ func (s setting[Q, V]) declare() *Setting {
 	if strings.HasSuffix(s.key, "_ms") {
 		unit = ":ms"
 	}
-	d := Declaration{Name: s.event, Route: "POST /api/v1/guests/{name}/" + s.Flag, Summary: s.summary, Roles: admins, Level: kind.Level(),
+	d := Declaration{Name: s.event, Route: "POST /api/v1/guests/{name}/" + s.Flag, Summary: s.summary, Roles: admins, Level: kind.Level(), replaces: guestSetting(kind),
 		Audit: logged("set", "set", s.noun+" of {guest}[ to {"+s.key+unit+"}]"+s.phrase+"[ (it was {before"+unit+"})]", 0)}
 	if string(kind) != s.event { // other members log the Raft entry under its kind
 		d.Aliases = aliases{string(kind): d.Audit}

@@ -28,16 +28,33 @@ import (
 // heardLately is for how long a request of a site speaks against its being off.
 const heardLately = 5 * time.Minute
 
-func (s *Server) sites(*http.Request) (any, error) { return s.d.Guests().Sites.Status(time.Now()), nil }
+func (s *Server) sites(*http.Request) (any, error) {
+	all := s.d.Guests().Sites.Status(time.Now())
+	for i := range all {
+		all[i].Revision = revisionOf(all[i].Settings)
+	}
+	return all, nil
+}
 
 var SetSite = declare(Declaration{
-	Name: "set-site", Route: "POST /api/v1/sites", Summary: "Add a site, or replace its settings",
+	Name: "set-site", Route: "POST /api/v1/sites", Summary: "Add a site, or change its settings",
 	Roles: admins, Level: 3, Secret: true,
 	Audit: logged("set up", "set up", "a site", 0),
 	Aliases: aliases{
 		"accept-site":  logged("accept", "accepted", "copies from the site {site}", opinfo.Exception),
 		"send-to-site": logged("send", "began to send", "copies to the site {site}", opinfo.Data|opinfo.Exception),
 	},
+	replaces: resourceOf(func(c *call, q *console.SetSiteRequest) state {
+		c.watch(site.Kind, q.Name)
+		switch t, err := c.Sites.Find(q.Name); {
+		case err != nil:
+			return absent
+		case t.To == nil && q.To != nil, t.From == nil && q.From != nil: // the check refuses the opposite direction
+			return state{revision: revisionOf(t.Settings)}
+		default:
+			return state{revisionOf(t.Settings), t.Settings}
+		}
+	}),
 }, func(c *call, q *console.SetSiteRequest, out *console.SiteSet) (action, error) {
 	if err := cmp.Or(invalid(q.Complete()), c.d.Node().CheckLevel(q.Level())); err != nil {
 		return nil, err
@@ -52,6 +69,10 @@ var SetSite = declare(Declaration{
 		}
 	}
 	t, err := c.Sites.CheckAccept(c.ctx, q.SiteSettings)
+	if q.KeepToken {
+		_, missing := c.Sites.Find(q.Name)
+		return func() error { return c.Sites.Reconfigure(c.ctx, t, q.Operator) }, cmp.Or(missing, err)
+	}
 	return func() (err error) {
 		out.Token, err = c.Sites.Accept(c.ctx, t, q.Operator)
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
@@ -36,6 +37,7 @@ func (s *Server) among(hosts map[string]daemon.HostInfo, name string) (*console.
 	}
 	p := s.d.PictureGuest(a, hosts)
 	g := asGuest(&p)
+	g.Revisions = guestRevisions(&g)
 	return &g, nil
 }
 
@@ -123,13 +125,18 @@ func (s *Server) asStatus(p *picture.Picture) *console.ClusterStatus {
 			o.CPU = s.hostCPU(m.Name)
 		}
 		o.MaintenanceWindow = p.Unbegun(m.Name)
+		var current maintenance.Host
 		for _, work := range p.Maintenance {
 			if work.Name == m.Name {
+				current = work
 				o.Maintenance = &console.Maintenance{Since: time.Unix(work.SinceUnix, 0).UTC(), By: work.By, Note: work.Note}
 				if w := p.Windows[m.Name]; w != nil && work.Timed {
 					o.Maintenance.Until = w.Until
 				}
 			}
+		}
+		if m.Role == pki.RoleHost {
+			o.MaintenanceRevision = maintenanceRevision(current, p.Windows[m.Name])
 		}
 		out.Members = append(out.Members, o)
 	}

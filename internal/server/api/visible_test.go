@@ -40,13 +40,14 @@ var seen = map[string]string{
 		backupplan.Running: Host
 		backupplan.Status: Policy Undeleted
 		backupplan.Policy: ExceptTag Name Tag
-		backupplan.PolicyStatus: Guests
+		backupplan.PolicyStatus: Guests Revision
 		images.Copy: Error Host
 		images.Image: Hosts Kind Name SHA256 UploadedBy
 		images.Status: Guests
 		site.Copy: Error Guest
 		site.From: Directory Host ReuseBackups
 		site.Settings: Name
+		site.Status: Revision
 		site.Taken: Error Guest Warnings
 		site.To: Address Guests
 		console.Account: Session
@@ -55,7 +56,7 @@ var seen = map[string]string{
 		console.ClusterStatus: Alarms Apart AtRisk Behind Cluster Headlines Host Leader Revision Role Sentence Troubles Version WithoutBackupPlan
 		console.StatusPage: Next
 		console.Event: Actor Detail Guest Host Kind
-		console.Guest: CurrentDisk Desired Detail HardwareRevision Forced Mode Name Note Primary Replica State Tags Warnings
+		console.Guest: CurrentDisk Desired Detail HardwareRevision Forced Mode Name Note Primary Replica Revisions State Tags Warnings
 		console.HistoryEnd: SHA256 Selection Warnings
 		console.HistoryLog: Hash Missing Name
 		review.Line: Hash
@@ -64,10 +65,10 @@ var seen = map[string]string{
 		console.HostLoad: Name
 		console.Maintenance: By Note
 		maintenanceplan.Window: By Note Problem
-		console.Member: Address LostWithIt Name RaftID Role State Version Warnings
+		console.Member: Address LostWithIt MaintenanceRevision Name RaftID Role State Version Warnings
 		console.MemberCertificate: Name
 		console.OldCopy: Host Path
-		console.Receiver: By EngineID Warnings
+		console.Receiver: By EngineID Revision Warnings
 		console.DeliveryFailure: Member
 		console.Process: Address Host Incarnation
 		console.Handover: Token
@@ -150,7 +151,7 @@ var seen = map[string]string{
 		hostinfo.Fencing: When
 		hostinfo.FenceReport: Guest Host Stage
 		hostinfo.Watchdog: Device Error Identity
-		console.Placement: Unknown Waits
+		console.Placement: Revision Unknown Waits
 		placement.Breach: Guest Text
 		placement.Forecast: Sentence
 		placement.Loss: Bare Fixed Host Labels Overfull Room Why

@@ -21,6 +21,13 @@ var PlanMaintenance = declare(Declaration{
 	Name: "plan maintenance", Route: "POST /api/v1/members/{name}/maintenance-window", Summary: "Schedule a maintenance window",
 	Roles: staff, Level: 3,
 	Audit: logged("plan", "planned", "the maintenance of {name}[ from {begins} until {ends}][, with the note {note}]", 0),
+	replaces: resourceOf(func(c *call, _ *console.PlanMaintenanceRequest) state {
+		s, _, window := c.maintenanceState(maintenanceplan.WindowKind)
+		if window != nil && !window.Missed {
+			s.kept = console.PlanMaintenanceRequest{From: window.From, Until: window.Until, Note: window.Note}
+		}
+		return s
+	}),
 }, func(c *call, q *console.PlanMaintenanceRequest, out *console.PlannedMaintenance) (action, error) {
 	window, err := newWindow(q.From, q.Until, q.Note, q.Operator)
 	if out.Host, out.Window = c.name, window; err == nil {

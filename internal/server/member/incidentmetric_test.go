@@ -13,7 +13,7 @@ import (
 
 func TestMetricsShowAFailoverAfterReprotection(t *testing.T) {
 	t.Parallel()
-	a, b := pairWithAPI(t)
+	a, b, _ := trio(t, func(m *machine) { m.cfg.APIAddress = freeAddress(t) })
 	token := a.addUser("prometheus", access.Viewer)
 	exposes := func(series string) bool {
 		r, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+a.cfg.APIAddress+"/metrics", nil)

@@ -78,7 +78,8 @@ type member struct {
 	// Maintenance is the planned work for which it is left alone; nil: there is none.
 	Maintenance *console.Maintenance `json:"maintenance"`
 	// Window is maintenance that has not begun; nil: none is planned.
-	Window *console.MaintenanceWindow `json:"maintenance_window"`
+	Window              *console.MaintenanceWindow `json:"maintenance_window"`
+	MaintenanceRevision string                     `json:"maintenance_revision"`
 }
 
 type guest struct {

@@ -35,11 +35,12 @@ const policyNotice = "Backs up the selected guests, including those created or t
 
 var ofBackupPolicies = about[backupPolicy]{
 	word: "policy", page: "/backup-policies/", after: "/backup-policies", listed: true,
-	name: func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
-	told: func(notice string, _ backupPolicy) string { return notice },
+	name:     func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
+	revision: func(p backupPolicy, _ string) string { return p.Revision },
+	told:     func(notice string, _ backupPolicy) string { return notice },
 	find: func(v *visit) (backupPolicy, error) {
 		if v.PathValue("order") == "create" {
-			return backupPolicy{}, nil
+			return backupPolicy{Revision: console.NoRevision}, nil
 		}
 		all, err := shared[[]backupPolicy](v, "/backup-policies")
 		if i := slices.IndexFunc(all, func(p backupPolicy) bool { return p.Name == v.PathValue("name") }); i >= 0 {
@@ -49,7 +50,7 @@ var ofBackupPolicies = about[backupPolicy]{
 	},
 	orders: []order[backupPolicy]{
 		{ID: "create", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody),
-			Fields: append([]field[backupPolicy]{{Name: "policy", Label: "Name", Help: "Lowercase letters, digits and hyphens. A policy of that name is replaced", Must: true}}, policyFields()...)},
+			Fields: append([]field[backupPolicy]{{Name: "policy", Label: "Name", Help: "Lowercase letters, digits and hyphens", Must: true}}, policyFields()...)},
 		{ID: "edit", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody), Fields: policyFields()},
 		{ID: "remove", Title: "Remove", Notice: "Its guests follow the next policy that selects them, if any. Existing backups are kept.", Typed: true, gone: true, checked: true, foresee: consequences,
 			call: bind(api.RemoveBackupPolicy, func(backupPolicy, *formValues) console.BackupOrder { return console.BackupOrder{} })},

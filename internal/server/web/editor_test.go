@@ -108,7 +108,7 @@ func TestTheEditorSendsOnlyChanges(t *testing.T) {
 		{"cpus", "2", "vCPUs 1 2 At the next start", `{"cpus":2}`},
 		{"memory", "1,5", "1536 MiB At the next start", `{"memory_bytes":1610612736}`},
 		{"screen", "", "Screen enabled none At the next start", `{"screen":false}`},
-		{"tpm", "yes", "Suspend BitLocker", `{"trust":{"tpm":true}}`},
+		{"tpm", "yes", "Suspend BitLocker", `{"reset":true,"trust":{"tpm":true}}`},
 		{"boot", "bios", "UEFI BIOS At the next start", `{"firmware":"bios"}`},
 		{"disk-1", "2G", "Disk 1: Size 1 GiB 2 GiB Now", `{"disk_bytes":[0,2147483648]}`},
 		{"bus-1", "virtio", "nvme virtio At the next start", `{"disk_buses":["","virtio"]}`},

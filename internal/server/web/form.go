@@ -92,7 +92,6 @@ func forms() []form {
 		{path: "/encryption/enable", page: "order", order: takeKey(api.EnableEncryption)},
 		{path: "/encryption/rotate", page: "order", order: takeKey(api.RotateEncryptionKey)},
 		{path: "/encryption/keys", page: "order", order: takeKey(api.AddEncryptionKey)},
-		{path: "/sites", page: "order", order: takeSite},
 		{path: "/sites/{name}/do/{order}", page: "order", order: ofSites.take},
 	}, editors...)
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -37,7 +38,8 @@ func stands(g *console.Guest) bool {
 // ofGuests is what can be ordered about guests.
 var ofGuests = about[*console.Guest]{
 	word: "guest", page: "/guests/", after: "/guests", orders: slices.Concat(orders, diskOrders, settingOrders()),
-	name: func(g *console.Guest) string { return g.Name },
+	name:     func(g *console.Guest) string { return g.Name },
+	revision: func(g *console.Guest, key string) string { return g.Revisions[key] },
 	told: func(notice string, g *console.Guest) string {
 		return fmt.Sprintf(notice, g.Name, cmp.Or(g.Primary, "its host"), cmp.Or(g.Replica, "the other host"))
 	},
@@ -185,6 +187,9 @@ var orders = []order[*console.Guest]{
 	drillPlanOrder,
 	{ID: "take-back", Group: hardwareGroup, Title: "Discard pending changes", Notice: "%[1]s keeps its current hardware after its next stop.",
 		fits: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
+		affects: func(g *console.Guest) string {
+			return "Discards: " + strings.Join(append(g.Assignment.Plugged().Waits(hosting.Size), g.Assignment.Plugs(hosting.Size)...), ", ")
+		},
 		call: constant(api.SetHardware, console.SetHardwareRequest{Hardware: pact.Hardware{TakeBack: true}})},
 	{ID: "delete", requires: "a stopped or suspended guest", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",
 		fits: func(g *console.Guest) bool { return health.Rests(g.State) }, call: bind(api.DeleteGuest, func(g *console.Guest, _ *formValues) console.DeleteRequest {

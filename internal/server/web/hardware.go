@@ -1,7 +1,6 @@
 package web
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -64,7 +63,7 @@ func openGuestEditor(v *visit) (*guestEditor, error) {
 	next := g.Assignment.Next()
 	next.BootDisk = e.base.BootDisk // requests number the disks as base does
 	e.current, e.q = specValues(next), specValues(next)
-	e.page.Hidden = map[string]string{"revision": g.HardwareRevision, "opened": e.current.Encode()}
+	e.page.Hidden = map[string]string{revisionField: g.HardwareRevision, openedField: e.current.Encode()}
 	return e, nil
 }
 
@@ -127,13 +126,13 @@ func takeHardware(v *visit, q url.Values) (string, *view, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	if !q.Has("opened") || q.Get("revision") != e.guest.HardwareRevision {
+	if !q.Has(openedField) || q.Get(revisionField) != e.guest.HardwareRevision { // its rows may no longer fit the devices
 		return outdatedHardware(v, q)
 	}
 	e.q = q
 	if e.editRows(); !q.Has("more") {
 		done, err := e.submit(v)
-		if errors.Is(err, &console.Error{Code: console.CodeOutdated}) {
+		if isOutdated(err) {
 			return outdatedHardware(v, q)
 		}
 		if e.note(err); done != nil {
@@ -150,7 +149,7 @@ func outdatedHardware(v *visit, q url.Values) (string, *view, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	if opened, _ := url.ParseQuery(q.Get("opened")); len(opened) > 0 { // a form of an earlier release has none
+	if opened, _ := url.ParseQuery(q.Get(openedField)); len(opened) > 0 { // a form of an earlier release has none
 		e.q, e.page.Meanwhile = rebase(opened, q, e.current), differences(opened, e.current)
 	}
 	o, err := e.view(v)
@@ -178,7 +177,7 @@ func (e *guestEditor) submit(v *visit) (*warned, error) {
 		e.page.Unchanged = !e.q.Has("remove")
 		return nil, nil
 	}
-	r := console.SetHardwareRequest{Hardware: h, Revision: e.guest.HardwareRevision}
+	r := console.SetHardwareRequest{Hardware: h, Revision: e.guest.HardwareRevision, Reset: h.Trust != nil || h.Identity != nil}
 	token, confirmed := e.confirms(r)
 	if len(h.RemoveDisks)+len(h.RemoveCards) > 0 {
 		e.page.Confirm = &input{Name: "confirm", Label: "To confirm the removal, type the guest's name: " + e.guest.Name}

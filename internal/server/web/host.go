@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -87,5 +88,22 @@ func lookHost(v *visit) (*view, error) {
 // takeMaintenance has a host's guests leave it, or lets them come back.
 func takeMaintenance(v *visit, q url.Values) (string, *view, error) {
 	body := console.MaintenanceRequest{On: q.Get("on") != "", Note: strings.TrimSpace(q.Get("note")), Wait: noWait}
-	return "/hosts/" + url.PathEscape(v.PathValue("name")), nil, v.run(api.SetMaintenance.Request(v.PathValue("name"), body), nil)
+	back := "/hosts/" + url.PathEscape(v.PathValue("name"))
+	err := v.run(api.SetMaintenance.Request(v.PathValue("name"), body).FromForm(q.Get(revisionField)), nil)
+	if !isOutdated(err) {
+		return back, nil, err
+	}
+	v.web.looks.forget(make(chan struct{}))
+	m, err := v.station()
+	if err != nil {
+		return "", nil, err
+	}
+	f, now := offer{Title: "Exit maintenance", Page: back}, m.Name+" is not in maintenance."
+	if m.Maintenance != nil {
+		now = m.Name + " is in maintenance: " + cmp.Or(m.Maintenance.Note, "no reason was given") + "."
+	}
+	if body.On {
+		f.Title, f.Inputs = "Enter maintenance", []choice{{Name: "note", Label: "Reason", Value: body.Note}}
+	}
+	return "", outdatedSwitch(f, q, m.MaintenanceRevision, now), nil
 }

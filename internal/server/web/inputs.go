@@ -62,6 +62,7 @@ func (g group) all() (all []*input) {
 // sheet is a form whose fields tell what is wrong with them, and which keeps what was typed.
 type sheet struct {
 	Groups  []group
+	Basis   []input
 	Against string // what is wrong, and belongs to no field
 	Button  string
 	Back    string

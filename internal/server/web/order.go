@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -36,6 +37,8 @@ type order[T any] struct {
 	checked bool
 	// foresee tells what the API answers to that.
 	foresee func(json.RawMessage) string
+	// affects lists what the order would change, for one without fields.
+	affects func(T) string
 	call    binding[T]
 	// warns says whether the submitted form gets a dry run first (warnFirst); nil: never.
 	warns func(T) bool
@@ -54,6 +57,7 @@ type field[T any] struct {
 	Offers            func(T) []string         // choices that depend on T
 	Options           func(*visit, T) []option // choices that the API lists. The page's address may select one
 	Must              bool
+	Secret            bool           // it is never shown
 	Now               func(T) string // what is in it at first
 	Zero              string         // what 0 stands for, where that is no number. People see and leave the field empty
 }
@@ -67,7 +71,9 @@ type about[T any] struct {
 	name   func(T) string
 	told   func(notice string, t T) string
 	find   func(*visit) (T, error)
-	orders []order[T]
+	// revision returns that of the settings with a key; nil: no order replaces any.
+	revision func(t T, key string) string
+	orders   []order[T]
 }
 
 // offer is an order about a certain thing, as pages show it.
@@ -82,6 +88,7 @@ type offer struct {
 	Tab             guestTab // of Page, to return to
 	Now             string   // how a setting is
 	Inputs          []choice
+	Basis           []input
 	Unavailable     string // why it is disabled
 	Against         string // why it would be refused now
 	Refused         bool   // it was
@@ -95,7 +102,7 @@ type choice struct {
 	Name, Label, Help string
 	Choices           []string
 	Options           []option
-	Must              bool
+	Must, Secret      bool
 	Unset             bool // it may be not set
 	Value             string
 }
@@ -133,8 +140,11 @@ func (o *order[T]) now(t T) string {
 // form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
 func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
 	f := a.offer(o, t)
+	if o.affects != nil {
+		f.Foreseen = o.affects(t)
+	}
 	for _, i := range o.Fields {
-		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must}
+		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must, Secret: i.Secret}
 		if i.Zero != "" {
 			c.Help, c.Must, c.Unset = "Empty: "+i.Zero, false, true
 		}
@@ -145,6 +155,7 @@ func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
 			c.Options, c.Value = i.Options(v, t), v.URL.Query().Get(i.Name)
 		}
 		switch {
+		case i.Secret:
 		case typed != nil:
 			c.Value = typed.Get(i.Name)
 		case i.Now != nil:
@@ -155,7 +166,26 @@ func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
 		}
 		f.Inputs = append(f.Inputs, c)
 	}
+	if typed == nil {
+		typed = a.opening(o, t, f.Inputs)
+	}
+	f.Basis = basis(typed)
 	return f
+}
+
+// opening returns what a browser would send for a new form with these inputs.
+func (a *about[T]) opening(o *order[T], t T, inputs []choice) url.Values {
+	values := url.Values{}
+	for _, c := range inputs {
+		if len(c.Choices) > 0 && !slices.Contains(c.Choices, c.Value) {
+			c.Value = c.Choices[0]
+		}
+		values.Set(c.Name, c.Value)
+	}
+	if key := o.call.revisionKey(); key != "" {
+		return opening(values, a.revision(t, key))
+	}
+	return values
 }
 
 // offered lists the actions or settings, including unavailable ones with their reasons. Read-only roles get none of those.
@@ -230,7 +260,7 @@ func (a *about[T]) carryOut(v *visit, o *order[T], t T, q url.Values, dry bool, 
 		return err
 	}
 	request.SetDryRun(dry)
-	return v.run(request, into)
+	return v.run(request.FromForm(q.Get(revisionField)), into)
 }
 
 // take has an order carried out. Where it is refused, the form comes back with what was typed.
@@ -244,6 +274,7 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 	if o.answer != nil {
 		into = &said
 	}
+	typed := maps.Clone(q)
 	for _, f := range o.Fields {
 		if f.Zero != "" && q.Has(f.Name) && strings.TrimSpace(q.Get(f.Name)) == "" {
 			q.Set(f.Name, "0")
@@ -261,8 +292,16 @@ func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
 		err = a.carryOut(v, o, t, q, false, into)
 	}
 	if err != nil {
+		typed, err = v.reopen(typed, err, func() (url.Values, error) {
+			now, err := a.find(v)
+			if err != nil {
+				return nil, err
+			}
+			t = now
+			return a.opening(o, t, a.form(v, o, t, nil).Inputs), nil
+		})
 		e := asError(err)
-		f := a.form(v, o, t, q)
+		f := a.form(v, o, t, typed)
 		f.Against, f.Refused = e.Message, true
 		again := o.question(f)
 		again.Heading, again.status = fmt.Sprintf("%s: failed for %s", o.Title, f.Name), e.Code.HTTPStatus()

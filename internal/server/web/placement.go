@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 
@@ -56,7 +57,20 @@ func takePlacement(v *visit, q url.Values) (string, *view, error) {
 			return "", nil, err
 		}
 	}
-	return "/placement", nil, v.run(api.SetPlacement.Request("", r), nil)
+	err := v.run(api.SetPlacement.Request("", r).FromForm(q.Get(revisionField)), nil)
+	if !isOutdated(err) {
+		return "/placement", nil, err
+	}
+	var p console.Placement
+	if err := v.get("/placement", &p); err != nil {
+		return "", nil, err
+	}
+	f := offer{Title: "Disable automatic placement", Page: "/placement"}
+	if r.On {
+		f.Title, f.Inputs = "Enable automatic placement", []choice{{Name: "minutes", Label: "Wait for a failed host (minutes)", Value: q.Get("minutes")}}
+	}
+	now := fmt.Sprintf("Automatic placement is %s, with a wait of %v minutes.", map[bool]string{true: "on", false: "off"}[p.On], p.PatienceSeconds/60)
+	return "", outdatedSwitch(f, q, p.Revision, now), nil
 }
 
 const (

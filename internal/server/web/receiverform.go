@@ -81,7 +81,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	if kind == alert.Email || kind == alert.Syslog {
 		way.Inputs = append(way.Inputs, input{Name: "heads", Label: "Also send the heads of the sealed logs daily", Kind: "check", Value: q.Get("heads")})
 	}
-	f := sheet{Button: "Add receiver", Back: "/receivers", Groups: []group{way}}
+	f := sheet{Basis: basis(q), Button: "Add receiver", Back: "/receivers", Groups: []group{way}}
 	if len(more.Inputs) > 0 {
 		f.Groups = append(f.Groups, more)
 	}

@@ -140,7 +140,7 @@ func lookReceiver(v *visit) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return receiverForm(r.Kind, r.Name, receiverFields(&r.Settings), nil)
+	return receiverForm(r.Kind, r.Name, opening(receiverFields(&r.Settings), r.Revision), nil)
 }
 
 // takeNewReceiver and takeReceiver add and change a receiver, or show the form again. What was typed is in it, except for secrets.
@@ -159,10 +159,14 @@ func takeReceiver(v *visit, q url.Values) (string, *view, error) {
 func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string, *view, error) {
 	r, wrong := readReceiver(kind, name, q)
 	if len(wrong) == 0 {
-		err := v.run(api.AddReceiver.Request("", r), nil)
+		err := v.run(api.AddReceiver.Request("", r).FromForm(q.Get(revisionField)), nil)
 		if err == nil {
 			return "/receivers", nil, nil
 		}
+		q, err = v.reopen(q, err, func() (url.Values, error) {
+			now, err := v.receiver()
+			return opening(receiverFields(&now.Settings), now.Revision), err
+		})
 		wrong.refused(err)
 	}
 	shown, err := receiverForm(kind, name, q, wrong)

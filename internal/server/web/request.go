@@ -40,6 +40,14 @@ func constant[Q any](op api.Operation[Q], q Q) binding[*console.Guest] {
 // needs replaces the permission, for a request that fewer roles may send than its operation allows.
 func (b binding[T]) needs(p permission) binding[T] { return binding[T]{p, b.request} }
 
+// revisionKey is that of the operation; empty if it replaces nothing.
+func (b binding[T]) revisionKey() string {
+	if op, is := b.permission.(interface{ RevisionKey() string }); is {
+		return op.RevisionKey()
+	}
+	return ""
+}
+
 // noWait is for operations whose progress the next page shows.
 var noWait = console.Wait{WaitSeconds: -1}
 

@@ -3,8 +3,6 @@ package web
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -46,45 +44,23 @@ func lookSites(v *visit) (*view, error) {
 	return o, nil
 }
 
-// takeSite has this host accept the copies of a site, or the cluster send its own.
-func takeSite(v *visit, q url.Values) (string, *view, error) {
-	values := &formValues{Values: q}
-	number := func(name string, unit float64) int64 { return int64(values.number(name, unit)) }
-	r := console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: q.Get("site"), MaxAgeSeconds: number("hours", 3600)}, Token: q.Get("token")}
-	if q.Has("address") {
-		r.To = &console.SiteTo{Address: q.Get("address"), RateBytes: number("rate", 1<<10), Guests: split(q.Get("guests"))}
-	} else {
-		r.From = &console.SiteFrom{Directory: q.Get("directory"), QuotaBytes: number("quota", 1<<30), KeepSeconds: number("days", 24*3600)}
-		r.From.Calendar, r.From.LockSeconds, r.AllowDeletion = calendarOf(values), lockOf(values), q.Has("allow-deletion")
-		r.From.ReuseDisks, r.From.ReuseBackups = q.Get("reuse-disks") != "", q.Get("reuse-backups")
-	}
-	var set console.SiteSet
-	err := values.err
-	if err == nil {
-		err = v.run(api.SetSite.Request("", r), &set)
-	}
-	if err != nil || r.To != nil {
-		return "/sites", nil, err
-	}
-	return "", &view{
-		Heading: "Token for site " + r.Name, Lead: "The token is shown only once. Anyone who has it can upload site copies, so share it securely.", Tone: careful,
-		Body: offer{Title: "Token", Answer: set.Token, Page: "/sites"},
-	}, nil
-}
-
 // ofSites is what can be ordered about sites.
 var ofSites = about[console.Site]{
-	word: "site", page: "/sites/", after: "/sites",
-	name: func(t console.Site) string { return t.Name },
-	told: func(notice string, t console.Site) string { return fmt.Sprintf(notice, t.Name) },
+	word: "site", page: "/sites/", after: "/sites", listed: true,
+	name:     func(t console.Site) string { return cmp.Or(t.Name, "new site") },
+	revision: func(t console.Site, _ string) string { return t.Revision },
+	told:     func(notice string, t console.Site) string { return strings.ReplaceAll(notice, "%[1]s", t.Name) },
 	find: func(v *visit) (console.Site, error) {
+		if strings.HasPrefix(v.PathValue("order"), "new-") {
+			return console.Site{Revision: console.NoRevision}, nil
+		}
 		all, err := shared[[]console.Site](v, "/sites")
 		if i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == v.PathValue("name") }); i >= 0 {
 			return all[i], nil
 		}
 		return console.Site{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
-	orders: []order[console.Site]{
+	orders: append(siteForms(), []order[console.Site]{
 		{ID: "takeover", Title: "Fail over to this site", Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, call: bind(api.TakeOverSite, takeoverBody),
 			Notice: "Restores the guests of %[1]s from their latest site copies and starts them here. " +
 				"By typing its name you confirm that %[1]s is down and will stay down. Further copies from it are rejected.",
@@ -97,7 +73,7 @@ var ofSites = about[console.Site]{
 			Notice: "%[1]s can no longer upload site copies. Existing copies are kept and remain available for site failover.", call: bind(api.RevokeSite, noSiteFields)},
 		{ID: "remove", Title: "Remove", Typed: true, gone: true,
 			Notice: "Stops sending site copies to %[1]s and receiving them from it. No files are deleted.", call: bind(api.RemoveSite, noSiteFields)},
-	},
+	}...),
 }
 
 func deposits(t console.Site) bool { return t.From != nil }

@@ -12,19 +12,26 @@ import (
 
 // lookWindow is the form for maintenance that begins and ends at a time.
 func lookWindow(v *visit) (*view, error) {
+	q, err := v.openWindow()
+	return windowForm(v.PathValue("name"), q, faults{}), err
+}
+
+func (v *visit) openWindow() (url.Values, error) {
 	m, err := v.station()
 	if err != nil {
 		return nil, err
 	}
-	typed := url.Values{}
-	if w := m.Window; w != nil {
-		typed.Set("note", w.Note)
+	q := url.Values{}
+	if m.Window != nil {
+		q.Set("note", m.Window.Note)
+	} else if m.Maintenance != nil {
+		q.Set("note", m.Maintenance.Note)
 	}
-	return windowForm(m.Name, typed, faults{}), nil
+	return opening(q, m.MaintenanceRevision), nil
 }
 
 func windowForm(host string, q url.Values, wrong faults) *view {
-	s := sheet{Button: "Schedule maintenance", Back: "/hosts/" + url.PathEscape(host), Groups: []group{{Inputs: []input{
+	s := sheet{Basis: basis(q), Button: "Schedule maintenance", Back: "/hosts/" + url.PathEscape(host), Groups: []group{{Inputs: []input{
 		{Name: "from", Label: "Start", Value: q.Get("from"), Help: "For example 22:00 or 2027-03-27 22:00. Empty: now, or already started"},
 		{Name: "until", Label: "End", Value: q.Get("until"), Must: true, Help: "For example 04:00 or 2027-03-28 04:00"},
 		{Name: "zone", ID: "readers-zone", Label: "Time zone", Value: q.Get("zone"), Must: true, Help: "For example Europe/Berlin"},
@@ -53,13 +60,13 @@ func takeWindow(v *visit, q url.Values) (string, *view, error) {
 	case len(wrong) > 0:
 		err = console.Errorf(console.CodeInvalid, "invalid form data")
 	case now:
-		err = v.run(api.SetMaintenance.Request(host, console.MaintenanceRequest{On: true, Until: until, Note: note, Wait: noWait}), nil)
+		err = v.run(api.SetMaintenance.Request(host, console.MaintenanceRequest{On: true, Until: until, Note: note, Wait: noWait}).FromForm(q.Get(revisionField)), nil)
 	default:
-		err = v.run(api.PlanMaintenance.Request(host, console.PlanMaintenanceRequest{From: from, Until: until, Note: note}), &planned)
+		err = v.run(api.PlanMaintenance.Request(host, console.PlanMaintenanceRequest{From: from, Until: until, Note: note}).FromForm(q.Get(revisionField)), &planned)
 	}
 	switch {
 	case err != nil:
-		if len(wrong) == 0 {
+		if q, err = v.reopen(q, err, v.openWindow); len(wrong) == 0 {
 			wrong.add("", err)
 		}
 		again := windowForm(host, q, wrong)

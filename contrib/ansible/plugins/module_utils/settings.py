@@ -186,4 +186,9 @@ def orders(guest, has, after):
     ]
     needed = [(route, request) for keys, route, request in requests if any(after[key] != has[key] for key in keys)]
     machine = hardware(guest, has, after)
-    return needed + [("hardware", machine)] if machine else needed
+    return [(route, based_on(guest, route, request)) for route, request in (needed + [("hardware", machine)] if machine else needed)]
+
+
+def based_on(guest, route, request):
+    """Returns a request that fails if somebody has changed its settings since the guest was read."""
+    return dict(request, **given(dict(revision=(guest or {}).get("revisions", {}).get(route))))

@@ -27,7 +27,7 @@ EXAMPLES = r"""
   pollux.cluster.backup_plan: {guest: ehr, directory: /srv/backup/ehr, schedule: daily 02:00, zone: Europe/Berlin, keep: 14}
 """
 
-from ..module_utils.settings import given
+from ..module_utils.settings import based_on, given
 from ..module_utils.task import run
 
 RETENTION = ("keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "lock_seconds")
@@ -49,7 +49,8 @@ def work(task):
     # The daemon says what it would make of the plan, with its defaults.
     plan = task.try_out(route, dict(has, **wanted))["plan"]
     if task.differs(has, plan):
-        task.order(route, dict(plan, **given(dict(allow_deletion=p["allow_deletion"]))))
+        request = {**wanted, **plan, **given(dict(allow_deletion=p["allow_deletion"]))}  # the plan omits what the task clears
+        task.order(route, based_on(guest, "backup-plan", request))
 
 
 if __name__ == "__main__":

@@ -164,6 +164,8 @@ def work(task):
         power.append(("start", {}))  # without a time of ours the daemon says at once what a host lacks
     if state == replicated and guest["state"] != replicated:
         power.append(("protect", wait))
+    if state == "stopped" and power:  # the stop applies pending changes, which gives the hardware a new revision
+        guest.get("revisions", {}).pop("hardware", None)
     changes = settings.orders(guest, has, after)
     task.differs(shown(has, guest["state"]) if was else {}, shown(after, state if power else guest["state"]))
     give(task, power + changes if state == "stopped" else changes + power)

@@ -39,6 +39,8 @@ def work(task):
         request = dict(on=on, note=after["note"], wait_seconds=task.params["timeout"])
         if on and "until" in (has or {}):  # it still ends when somebody has planned it to
             request["until"] = has["until"]
+        if on and has and "maintenance_revision" in members[host]:
+            request["revision"] = members[host]["maintenance_revision"]
         answer = task.order(("members", host, "maintenance"), request)
         task.result["guests"] = answer["guests"] or []
 

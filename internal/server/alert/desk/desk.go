@@ -259,7 +259,7 @@ func (c *clerk) wishes(now time.Time) policy.Wishes {
 			return c.receiver.Wants(a) && (a.Code != alarms.ReceiverLost || a.Subject != c.receiver.Name)
 		},
 		Open: err != nil || hours.Open(now), After: time.Duration(c.receiver.AfterSeconds) * time.Second, Remind: c.receiver.Reminder(),
-		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.desk.Board.Document(receiverKind, c.receiver.Name).AtUnix, 0),
+		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.desk.Board.Document(ReceiverKind, c.receiver.Name).AtUnix, 0),
 		Incident: func(i incident.Incident) (alarms.Alarm, bool) {
 			concerned := true
 			if len(c.receiver.Guests) > 0 {

@@ -30,7 +30,7 @@ import (
 
 // Kinds of documents of the board.
 const (
-	receiverKind = "alert-receiver"
+	ReceiverKind = "alert-receiver"
 	recordKind   = "alert-record"
 )
 
@@ -106,7 +106,7 @@ type Entry struct {
 // Receivers lists them, by name, secrets included.
 func (d *Desk) Receivers() []Entry {
 	var all []Entry
-	for _, doc := range d.Board.Documents(receiverKind) {
+	for _, doc := range d.Board.Documents(ReceiverKind) {
 		if e, err := entry(doc, d.Board.Document(recordKind, doc.Name)); err == nil {
 			all = append(all, e)
 		} else {
@@ -137,7 +137,7 @@ func readRecord(doc board.Document, receiver uint64) policy.Record {
 
 // Find returns a receiver.
 func (d *Desk) Find(name string) (Entry, error) {
-	doc := d.Board.Document(receiverKind, name)
+	doc := d.Board.Document(ReceiverKind, name)
 	if doc.Version == 0 {
 		return Entry{}, fmt.Errorf("%w: there is no receiver %q; `pollux alert list` shows all", refusal.ErrRefused, plain.Text(name))
 	}
@@ -153,14 +153,14 @@ func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
 	if err != nil {
 		return err
 	}
-	there := d.Board.Document(receiverKind, r.Name).Version != 0
+	there := d.Board.Document(ReceiverKind, r.Name).Version != 0
 	switch {
 	case len(body) > board.BodyMax:
 		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
 			refusal.ErrRefused, len(body), board.BodyMax)
 	case there && !replace:
-		return refusal.At("name", fmt.Errorf("%w: receiver %q already exists; --replace replaces it", refusal.ErrRefused, r.Name))
-	case !there && len(d.Board.Documents(receiverKind)) >= receiversMax:
+		return refusal.At("name", fmt.Errorf("%w: receiver %q already exists; --replace changes it", refusal.ErrRefused, r.Name))
+	case !there && len(d.Board.Documents(ReceiverKind)) >= receiversMax:
 		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", refusal.ErrRefused, receiversMax)
 	}
 	return nil
@@ -171,7 +171,7 @@ func (d *Desk) Add(ctx context.Context, r alert.Receiver, replace bool, operator
 	if err := d.CheckAdd(r, replace); err != nil {
 		return err
 	}
-	doc := d.Board.Document(receiverKind, r.Name)
+	doc := d.Board.Document(ReceiverKind, r.Name)
 	if err := d.Order(ctx, operator, "add a receiver of alerts", map[string]any{"name": r.Name, "kind": string(r.Kind), "replaces": doc.Version != 0}); err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (d *Desk) Add(ctx context.Context, r alert.Receiver, replace bool, operator
 
 // Remove ends a receiver.
 func (d *Desk) Remove(ctx context.Context, name, operator string) error {
-	doc := d.Board.Document(receiverKind, name)
+	doc := d.Board.Document(ReceiverKind, name)
 	if err := d.Order(ctx, operator, "remove a receiver of alerts", map[string]any{"name": name}); err != nil {
 		return err
 	}
