@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -158,6 +159,7 @@ func takeReceiver(v *visit, q url.Values) (string, *view, error) {
 
 func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string, *view, error) {
 	r, wrong := readReceiver(kind, name, q)
+	outdated := false
 	if len(wrong) == 0 {
 		err := v.run(api.AddReceiver.Request("", r).FromForm(q.Get(revisionField)), nil)
 		if err == nil {
@@ -168,8 +170,12 @@ func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string,
 			return opening(receiverFields(&now.Settings), now.Revision), err
 		})
 		wrong.refused(err)
+		outdated = isOutdated(err)
 	}
 	shown, err := receiverForm(kind, name, q, wrong)
+	if err == nil && outdated {
+		shown.status = http.StatusConflict
+	}
 	return "", shown, err
 }
 

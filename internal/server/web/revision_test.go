@@ -21,13 +21,16 @@ import (
 type revised struct {
 	*invented.Site
 	revision string
+	route    string // the end of the paths that it checks
 	sent     []string
 }
 
 func (s *revised) Ask(r *http.Request, method, path string, body, into any) error {
 	if method != http.MethodGet {
 		var q struct{ Revision string }
-		recode(body, &q)
+		if recode(body, &q); !strings.HasSuffix(path, s.route) {
+			return s.Site.Ask(r, method, path, body, into)
+		}
 		if s.sent = append(s.sent, q.Revision); q.Revision != s.revision {
 			return console.Errorf(console.CodeOutdated, "outdated")
 		}
@@ -91,6 +94,7 @@ func TestEveryReplacingFormSendsItsRevision(t *testing.T) {
 			page, g.post, edits = "/receivers/night", "/receivers/night", nil
 		}
 		delete(edits, revisionField)
+		site.route = o.Pattern[strings.LastIndex(o.Pattern, "/"):]
 		_, form := get(t, New(site, nil), page)
 		q := asOpened(form, edits)
 		site.revision, site.sent = "second", nil
