@@ -190,7 +190,7 @@ func (f *fake) serve(c *link.Conn, address string) {
 func (f *fake) status() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := link.Status{Guest: f.cfg.Guest, Party: f.cfg.Party, Role: link.RoleWaiting, Term: f.a.Term, Mode: string(f.a.ReportedMode()),
+	s := link.Status{Guest: f.cfg.Guest, Party: f.cfg.Party, Role: link.RoleWaiting, VLANs: f.cfg.Spec.VLANs(), Term: f.a.Term, Mode: string(f.a.ReportedMode()),
 		Detail: fmt.Sprintf("drops after %d ms %s; %d daemons", f.a.Spec.DropReplicaMS, f.faults, f.daemons)}
 	switch f.cfg.Party {
 	case f.a.Primary:

@@ -222,6 +222,12 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	if err == nil {
 		err = removeDisks(t, m, fmt.Sprintf("g-%d-%s", i, order[2]), level >= 6 || len(old) == 0)
 	}
+	nic := spec()
+	nic.Nets = []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}
+	_, refused := m.client.Create(ctx, console.CreateRequest{Name: "untagged", Spec: nic, DryRun: true})
+	if strings.Contains(fmt.Sprint(refused), "cannot be limited to untagged frames") != (level < 6 && len(old) > 0) {
+		t.Errorf("an untagged NIC at level %d: %v", level, refused)
+	}
 	if len(old) == 0 || level == consensus.Level {
 		if err != nil {
 			t.Errorf("all members are of level %d: %v", consensus.Level, err)
