@@ -62,7 +62,7 @@ func TestRansomwareProcedure(t *testing.T) {
 
 	t.Log("an intruder with an administrator's account strikes")
 	s.learn("encrypted")
-	run("pollux guest snapshot schedule ehr --off", `pollux backup plan set ehr --to /backup/pollux --when "every 366d" --keep 1 --full-every 1 --allow-deletion`,
+	run("pollux guest snapshot schedule ehr --off", `pollux backup plan set ehr --to /backup/pollux --when "every 366d" --keep 1 --full-every 1 --reset --allow-deletion`,
 		"pollux backup plan run ehr", "pollux guest snapshot create ehr evidence")
 	s.snapshot(false, "is locked", "delete", scheduled, "--yes")
 

@@ -26,7 +26,7 @@ var (
 
 func (r *run) setPlan(ctx context.Context, c *console.Client, lock int64) error {
 	plan := console.BackupPlan{Directory: r.directory("plan"), When: "every 366d", Keep: planKeep, FullEvery: 2, LockSeconds: lock}
-	return errorOf(c.SetBackupPlan(ctx, guest, console.SetBackupPlanRequest{BackupPlan: plan, AllowDeletion: true}))
+	return errorOf(c.SetBackupPlan(ctx, guest, console.SetBackupPlanRequest{Reset: true, BackupPlan: plan, AllowDeletion: true}))
 }
 
 // noteProtection records the hold and the locks that apply after a step.

@@ -46,7 +46,7 @@ func (g *guard) wrongSite(r *http.Request, from string) error {
 		return tooMany(wait, "wrong tokens from %s", from)
 	}
 	g.refusals.stranger(from, why, g.now())
-	return console.Errorf(console.CodeUnauthorized, "invalid token: it was revoked or replaced. `pollux site accept` there issues a new one")
+	return console.Errorf(console.CodeUnauthorized, "invalid token: it was revoked or replaced. `pollux site accept` with --token-file there issues a new one")
 }
 
 func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {

@@ -46,7 +46,7 @@ func (p *planned) ok(_ any, err error) {
 }
 
 func (p *planned) set(plan console.BackupPlan) (*console.Backups, error) {
-	return p.w.client.SetBackupPlan(p.Context(), "g", console.SetBackupPlanRequest{BackupPlan: plan, Operator: "ada"})
+	return p.w.client.SetBackupPlan(p.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: plan, Operator: "ada"})
 }
 
 func (p *planned) run() {

@@ -61,7 +61,7 @@ func TestBackupPolicies(t *testing.T) {
 	if begun, err := c.Restore(ctx, "g", console.RestoreRequest{Point: yearly.ID, As: "x"}); err != nil || p.w.ends(begun.ID) != "" {
 		t.Errorf("restore from the shortened chain: %v", err)
 	}
-	gold.Plan.KeepYearly = 0
+	gold.Plan.KeepYearly, gold.Reset = 0, true
 	says(t, "a forgotten rule", second(c.SetBackupPolicy(ctx, gold)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
 
 	// Losing the tag costs no backup, until an administrator says so.
@@ -95,5 +95,5 @@ func TestRemovedPlanStillGuardsItsBackups(t *testing.T) {
 	p.ok(p.w.client.RemoveBackupPlan(t.Context(), "g", console.BackupOrder{}))
 	plan.KeepYearly = 0
 	says(t, "a forgotten rule", second(p.set(plan)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
-	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: plan, AllowDeletion: true}))
+	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: plan, AllowDeletion: true}))
 }

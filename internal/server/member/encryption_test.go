@@ -150,7 +150,7 @@ func TestBackupsContinueBesideALockedChain(t *testing.T) {
 	p := newPlanned(t)
 	plan := *p.sees("the plan", func(b *console.Backups) bool { return b.Plan != nil }).Plan
 	plan.Keep = 1
-	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: plan}))
+	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: plan}))
 	backUp := func(folder string, number int) { t.Helper(); p.run(); p.made(folder, number) }
 	backUp("0001", 1)
 	images, _ := filepath.Glob(p.dir + "/*/g-disk0.*")

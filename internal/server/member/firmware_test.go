@@ -39,7 +39,7 @@ func TestMissingFirmwareIsToldAtOnce(t *testing.T) {
 	if err != nil || !g.Spec.Trust.TPM || !strings.Contains(strings.Join(g.Warnings, "\n"), "apt install swtpm") {
 		t.Errorf("%+v: %v", g, err)
 	}
-	if _, err := a.client.SetHardware(t.Context(), "g", console.SetHardwareRequest{Hardware: pact.Hardware{Trust: &pact.Trust{}}}); !isCode(err, console.CodeRefused) {
+	if _, err := a.client.SetHardware(t.Context(), "g", console.SetHardwareRequest{Reset: true, Hardware: pact.Hardware{Trust: &pact.Trust{}}}); !isCode(err, console.CodeRefused) {
 		t.Errorf("the TPM is taken away: %v", err)
 	}
 }

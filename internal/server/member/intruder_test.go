@@ -123,17 +123,17 @@ func (i intruder) plan(lock int64) console.BackupPlan {
 }
 
 func (i intruder) setPlan(ctx context.Context, lock int64) error {
-	return second(i.north.admin.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: i.plan(lock), AllowDeletion: true}))
+	return second(i.north.admin.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: i.plan(lock), AllowDeletion: true}))
 }
 
 func (i intruder) schedule(ctx context.Context, lock int64) error {
 	plan := console.SnapshotPlan{When: "every 366d", KeepSeconds: max(1, lock), LockSeconds: lock}
-	return second(i.north.admin.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{SnapshotPlan: plan, AllowDeletion: true}))
+	return second(i.north.admin.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{Reset: true, SnapshotPlan: plan, AllowDeletion: true}))
 }
 
 func (i intruder) accept(ctx context.Context, lock int64) error {
 	from := &console.SiteFrom{Directory: i.south.depot, QuotaBytes: 1 << 30, KeepSeconds: 1, LockSeconds: lock}
-	set, err := i.south.admin.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "north", From: from}, AllowDeletion: true})
+	set, err := i.south.admin.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: console.SiteSettings{Name: "north", From: from}, AllowDeletion: true})
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (i intruder) act(ctx context.Context) (name string, err error) {
 	case 2:
 		return "remove plan", second(c.RemoveBackupPlan(ctx, "g", console.BackupOrder{}))
 	case 3:
-		return "set policy", second(c.SetBackupPolicy(ctx, console.SetBackupPolicyRequest{BackupPolicy: console.BackupPolicy{Name: "all", Plan: i.plan(i.lock())}, AllowDeletion: true}))
+		return "set policy", second(c.SetBackupPolicy(ctx, console.SetBackupPolicyRequest{Reset: true, BackupPolicy: console.BackupPolicy{Name: "all", Plan: i.plan(i.lock())}, AllowDeletion: true}))
 	case 4:
 		return "remove policy", second(c.RemoveBackupPolicy(ctx, "all", console.BackupOrder{}))
 	case 5:

@@ -99,3 +99,27 @@ func TestReplacingRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestMaintenanceKeepsItsNoteAndEnd(t *testing.T) {
+	t.Parallel()
+	a, _, _ := trio(t)
+	maintain := func(q console.MaintenanceRequest) console.Member {
+		t.Helper()
+		q.On = true
+		succeeds(t, second(a.client.Maintain(t.Context(), "b", q)))
+		s, err := a.client.Status(t.Context())
+		succeeds(t, err)
+		return s.Members[1]
+	}
+	until := time.Now().Add(time.Hour).Truncate(time.Second)
+	first := maintain(console.MaintenanceRequest{Note: "fan", Until: until})
+	if m := maintain(console.MaintenanceRequest{}).Maintenance; m.Note != "fan" || !m.Until.Equal(until) {
+		t.Errorf("both were omitted: %+v", m)
+	}
+	if m := maintain(console.MaintenanceRequest{Reset: true}).Maintenance; m.Note != "" || !m.Until.IsZero() {
+		t.Errorf("both were reset: %+v", m)
+	}
+	if _, err := a.client.Maintain(t.Context(), "b", console.MaintenanceRequest{Revision: first.MaintenanceRevision}); !isCode(err, console.CodeOutdated) {
+		t.Errorf("an outdated end of the maintenance: %v", err)
+	}
+}

@@ -35,7 +35,7 @@ func TestRetentionIsNeverShortenedSilently(t *testing.T) {
 	ctx, c := t.Context(), s.client
 	plan := func(keep int, lock int64, allowed bool) error {
 		p := console.BackupPlan{Directory: s.plans, When: "every 366d", Keep: keep, LockSeconds: lock}
-		return second(c.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: p, AllowDeletion: allowed}))
+		return second(c.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: p, AllowDeletion: allowed}))
 	}
 	s.ok(nil, plan(365, 3600, false))
 	says(t, "no --keep", plan(0, 3600, false), console.CodeNeedsConfirmation, "365 recent")
@@ -46,7 +46,7 @@ func TestRetentionIsNeverShortenedSilently(t *testing.T) {
 
 	accept := func(days int64, allowed bool) error {
 		from := &console.SiteFrom{Directory: s.depot, QuotaBytes: 1 << 30, KeepSeconds: days * 24 * 3600}
-		return second(c.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "north", From: from}, AllowDeletion: allowed}))
+		return second(c.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: console.SiteSettings{Name: "north", From: from}, AllowDeletion: allowed}))
 	}
 	s.ok(nil, accept(365, false))
 	says(t, "a new token", accept(0, false), console.CodeNeedsConfirmation, "365d")
@@ -100,7 +100,7 @@ func TestLocksSurviveAnotherPath(t *testing.T) {
 	s.ok(nil, os.Mkdir(before, 0o700))
 	backUp := func(dir string, lock int64) {
 		p := console.BackupPlan{Directory: dir, When: "every 366d", Keep: 1, FullEvery: 1, LockSeconds: lock}
-		s.ok(s.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{BackupPlan: p, AllowDeletion: true}))
+		s.ok(s.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: p, AllowDeletion: true}))
 		s.completesPlan()
 	}
 	backUp(before, longLock)

@@ -107,7 +107,7 @@ func TestASmallCopyOvertakesALargeOneAndADeletedGuestIsLeftOut(t *testing.T) {
 	north.plansGuest("g", 1<<16, 1)
 	north.plansGuest("large", 32<<20, 1)
 	to := console.SiteTo{Address: north.sendsTo(south, "north", console.SiteFrom{}).address, RateBytes: 1 << 20}
-	north.ok(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "there", To: &to}}))
+	north.ok(north.client.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: console.SiteSettings{Name: "there", To: &to}}))
 	north.runsPlan("large")
 	north.copyOf("large", "it is being sent", func(c site.Copy) bool { return c.Sending })
 	north.runsPlan("g")
@@ -171,7 +171,7 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	running := time.Now() // ages count only while the cluster runs
 	brief := console.SiteSettings{Name: "north", From: &console.SiteFrom{Directory: south.depot, QuotaBytes: 1 << 30, KeepSeconds: 1}}
 	south.eventually("the retention is shorter than the copies' age", func() bool {
-		return time.Since(running) > 2*time.Second && second(south.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: brief, AllowDeletion: true})) == nil
+		return time.Since(running) > 2*time.Second && second(south.client.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: brief, AllowDeletion: true})) == nil
 	})
 	south.listsCopies(good, damaged)
 

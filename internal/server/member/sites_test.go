@@ -139,7 +139,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	}
 	send := func(token string, rate int64) error {
 		to := console.SiteTo{Address: line.address, RateBytes: rate}
-		return second(p.w.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "south", MaxAgeSeconds: 1, To: &to}, Token: token}))
+		return second(p.w.client.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: console.SiteSettings{Name: "south", MaxAgeSeconds: 1, To: &to}, Token: token}))
 	}
 	c.eventually("it knows its own level", func() bool { _, err := accept(1); return err != nil && strings.Contains(err.Error(), "no such file") })
 	p.ok(nil, os.Mkdir(depot, 0o700))

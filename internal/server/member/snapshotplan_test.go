@@ -18,7 +18,7 @@ func TestSnapshotsByASchedule(t *testing.T) {
 	ctx, c := t.Context(), w.client
 	set := func(p console.SnapshotPlan) {
 		t.Helper()
-		if _, err := c.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{SnapshotPlan: p}); err != nil {
+		if _, err := c.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{Reset: true, SnapshotPlan: p}); err != nil {
 			t.Fatal(err)
 		}
 		w.sees("the schedule is known", func(g *console.Guest) bool { return (g.SnapshotSchedule == nil) == (p.When == "") })

@@ -96,7 +96,7 @@ func acceptBody(t console.Site, q *formValues) console.SetSiteRequest {
 func showToken(_ console.Site, said json.RawMessage) (*view, string, error) {
 	var set console.SiteSet
 	if err := json.Unmarshal(said, &set); err != nil || set.Token == "" {
-		return &view{Heading: "The settings of site " + set.Name + " were saved", Tone: well}, "Its token stays the same.", err
+		return &view{Heading: "The settings of site " + set.Name + " were saved", Tone: well}, "No new token was issued.", err
 	}
 	return &view{Heading: "Token for site " + set.Name, Lead: "The token is shown only once. Anyone who has it can upload site copies, so share it securely.", Tone: careful}, set.Token, nil
 }
