@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -96,19 +95,16 @@ func (s *schemas) orNull(t reflect.Type) object {
 	return o
 }
 
-// refer describes a type once, under its name. Those of other packages than console name their package too: SpecOfPact.
+// refer describes a type once, under its name or the one in schemaNames.
 func (s *schemas) refer(t reflect.Type) object {
-	name := title(t.Name())
-	if from := path.Base(t.PkgPath()); from != "console" && name != "GuestMove" { // released under that name
-		name += "Of" + title(from)
-	}
+	name := cmp.Or(schemaNames[t], t.Name())
 	switch known := s.types[name]; known {
 	case nil:
 		s.types[name] = t // before its fields, one of which may lead back to it
 		s.named[name] = s.keys(t)
 	case t:
 	default:
-		panic(fmt.Sprintf("%s of %s and of %s would both be called %s: rename one", t.Name(), t.PkgPath(), known.PkgPath(), name))
+		panic(fmt.Sprintf("%s of %s and of %s would both be called %s: add one to schemaNames", t.Name(), t.PkgPath(), known.PkgPath(), name))
 	}
 	return object{"$ref": "#/components/schemas/" + name}
 }
