@@ -65,6 +65,9 @@ type Error struct {
 	Message string `json:"message"` // what happened and what to do about it, for people
 	// Field is the JSON key of the request or of the guest's spec that it concerns, such as "nets.0.vlan"; of several, the first.
 	Field string `json:"field,omitempty"`
+	// UnknownGuest or UnknownMember is the name in the request that does not exist.
+	UnknownGuest  string `json:"unknown_guest,omitempty"`
+	UnknownMember string `json:"unknown_member,omitempty"`
 	// RetryAfter is for how long to wait, with CodeTooMany.
 	RetryAfter time.Duration `json:"-"`
 }

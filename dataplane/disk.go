@@ -61,7 +61,7 @@ func (p *process) diskError(e vmm.DiskError) (hold bool) {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": e.Error()})
 	}
 	if hold {
-		go engine.Fault(e.Error()) // it may wait for the disk to drain, whose goroutine this is
+		go engine.Fault(pact.CauseDisk, e.Error()) // it may wait for the disk to drain, whose goroutine this is
 	}
 	return hold
 }

@@ -77,7 +77,7 @@ func (p *forkProcess) run(origin *os.File) error {
 	if err != nil {
 		return err
 	}
-	if p.state.Confinement, err = shutIn(p.cfg.Process, zap.NewNop()); err != nil {
+	if p.state.Confinement, _, err = shutIn(p.cfg.Process, zap.NewNop()); err != nil {
 		return err
 	}
 	p.state.Epoch, p.state.Boots = f.Epoch, f.DisksOnly

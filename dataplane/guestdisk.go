@@ -207,7 +207,7 @@ func (p *process) slowDisks(now time.Duration) time.Duration {
 func (p *process) diskWorn(why string) {
 	p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": why})
 	p.change(why)
-	p.roles.Evacuate(why)
+	p.roles.Evacuate(pact.CauseDisk, why)
 }
 
 // injectDisk has a disk of this copy fail, by an operator's order. The event log has the order already.

@@ -44,6 +44,10 @@ func (p *process) inject(d *link.Damage) {
 	}
 	if err != nil {
 		p.roles.Refused(link.OrderDamage + ": " + err.Error())
+		p.mu.Lock()
+		p.noticeCause = link.DamageRefused
+		p.mu.Unlock()
+		p.change("")
 		return
 	}
 	p.events.Note(audit.Operator, map[string]any{"order": link.OrderDamage, "page": page, "outcome": "damaged"})

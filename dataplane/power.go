@@ -99,11 +99,11 @@ func (l *life) resetReason() string {
 	return "the guest asked for it"
 }
 
-func (l *life) poweroffReason() string {
+func (l *life) poweroffReason() (pact.Cause, string) {
 	if l.terminated.Load() {
-		return "its process got SIGTERM, and shut the guest down"
+		return pact.CauseOrdered, "its process got SIGTERM, and shut the guest down"
 	}
-	return link.StopPoweroff
+	return pact.CausePoweroff, link.StopPoweroff
 }
 
 // crashLoaded logs a crash that the guest handles itself. The guest keeps running, to write its dump. The device lock is held.
@@ -134,7 +134,7 @@ func (p *process) power(ev platform.PowerEvent) {
 	if !ev.Died() {
 		if ev == platform.Reset {
 			why, pause := p.life.resetReason(), p.life.countReset(p.life.crashed.Load()) // begin forgets the crash
-			p.reset(p.life.begin(0), why, pause)
+			p.reset(p.life.begin(0), "", why, pause)
 			return
 		}
 		p.life.begin(0)
@@ -145,7 +145,7 @@ func (p *process) power(ev platform.PowerEvent) {
 	case pact.PanicStop:
 		p.life.begin(0)
 		p.recordCrash(why)
-		p.stopGuest(why)
+		p.stopGuest(pact.CauseCrash, why)
 	case pact.PanicKeep:
 		p.life.begin(ev)
 		p.events.Note(audit.GuestKept, map[string]any{"event": ev.String(), "reason": why, incident.Key: incident.MarkCrash})
@@ -154,7 +154,7 @@ func (p *process) power(ev platform.PowerEvent) {
 	default:
 		turn := p.life.begin(0)
 		p.recordCrash(why)
-		p.reset(turn, why, p.life.countReset(true))
+		p.reset(turn, pact.CauseCrash, why, p.life.countReset(true))
 	}
 }
 
@@ -168,28 +168,28 @@ func (p *process) onPanic() pact.PanicPolicy {
 }
 
 // powerDetail is the detail of a stop or reset. After a crash it belongs to an incident.
-func powerDetail(why string) map[string]any {
+func powerDetail(cause pact.Cause, why string) map[string]any {
 	detail := map[string]any{"reason": why}
-	if why == link.StopPanic || why == link.StopWatchdog || why == link.StopCrash {
+	if cause == pact.CauseCrash {
 		detail[incident.Key] = incident.MarkCrash
 	}
 	return detail
 }
 
-func (p *process) stopGuest(why string) {
-	p.events.Note(audit.GuestStop, powerDetail(why))
+func (p *process) stopGuest(cause pact.Cause, why string) {
+	p.events.Note(audit.GuestStop, powerDetail(cause, why))
 	p.life.mu.Lock()
 	p.life.off = why
 	p.life.mu.Unlock()
 	p.change("")
 	if e := p.roles.Engine(); e != nil {
-		e.PowerOff(why)
+		e.PowerOff(cause, why)
 	}
 }
 
 // reset has the guest boot again, after a pause.
-func (p *process) reset(turn uint64, why string, pause time.Duration) {
-	detail := powerDetail(why)
+func (p *process) reset(turn uint64, cause pact.Cause, why string, pause time.Duration) {
+	detail := powerDetail(cause, why)
 	if pause > 0 {
 		detail["waits_seconds"] = pause.Seconds()
 	}
@@ -214,7 +214,7 @@ func (p *process) reset(turn uint64, why string, pause time.Duration) {
 			p.log.Info("no reset", zap.Error(err))
 		default:
 			p.events.Note(audit.Fault, map[string]any{"what": "reset", "reason": err.Error()})
-			e.Fault(err.Error())
+			e.Fault(pact.CauseHost, err.Error())
 		}
 	})
 }
@@ -224,7 +224,11 @@ func (p *process) hostFault(err error) {
 	go p.recordCrash(err.Error()) // the failover does not wait for it
 	p.events.Note(audit.Fault, map[string]any{"what": "kvm", "reason": err.Error()})
 	if e := p.roles.Engine(); e != nil {
-		e.Fault(err.Error())
+		cause := pact.CauseHost
+		if errors.Is(err, vmm.ErrMemoryFault) {
+			cause = pact.CauseMemory
+		}
+		e.Fault(cause, err.Error())
 	}
 }
 
@@ -239,7 +243,7 @@ func (p *process) powerButton() {
 		return
 	}
 	p.life.begin(kept)
-	p.stopGuest(died(kept) + ", and an operator has stopped it")
+	p.stopGuest(pact.CauseOrdered, died(kept)+", and an operator has stopped it")
 }
 
 // writesNothing tells why there is no dump or backup that was ordered: the daemon waits for the end of each.

@@ -66,6 +66,7 @@ type process struct {
 	why       string // it ends; set before exit
 	// confinement is how the process is shut in, for people.
 	confinement string
+	sandboxGaps []link.SandboxGap
 
 	changed chan struct{} // capacity 1: there is something to tell the daemon
 	whole   chan struct{} // capacity 1: this is a whole replica now
@@ -81,10 +82,11 @@ type process struct {
 	mu    sync.Mutex
 	disks []*guestDisk // by their numbers
 	// notice is what has just happened to an order, a disk or the event log, as people are told until noticed + noticeFor.
-	notice   string
-	noticed  time.Duration
-	booting  booting
-	timeline link.Timeline // of the facts that the daemon is told
+	notice      string
+	noticeCause string // its link.Fact.Cause
+	noticed     time.Duration
+	booting     booting
+	timeline    link.Timeline // of the facts that the daemon is told
 	// switchFrames is what the guest's network cards have dropped.
 	switchFrames switchFrames
 	runLoad      runLoad
@@ -148,7 +150,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 		return nil, err
 	}
 	// All that has to be opened is open, and nobody has been heard yet.
-	if p.confinement, err = shutIn(cfg, log); err != nil {
+	if p.confinement, p.sandboxGaps, err = shutIn(cfg, log); err != nil {
 		return nil, err
 	}
 	watch, stop := context.WithCancel(context.Background())

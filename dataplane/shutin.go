@@ -38,10 +38,10 @@ import (
 var errConfine = errors.New("confine the process")
 
 // shutIn confines this process, and says how in words.
-func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, error) {
+func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, []link.SandboxGap, error) {
 	c := cfg.Confine
 	if c.Off() {
-		return link.ConfineOff, nil
+		return link.ConfineOff, nil, nil
 	}
 	o := confine.Options{User: c.User, Root: c.Root, Without: c.Why, Kill: c.Strict}
 	if c.Group != 0 {
@@ -62,17 +62,21 @@ func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, error) {
 	log.Info("shutting in") // with its local time, whose zone is read from a file once
 	r, err := confine.Apply(o)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", errConfine, err)
+		return "", nil, fmt.Errorf("%w: %w", errConfine, err)
 	}
 	if err := r.Err(); err != nil {
 		if gaps := r.But(c.Without).Gaps(); gaps != "" && c.Mode == link.ConfineRequired {
-			return "", fmt.Errorf("%w: dataplane.confine is \"required\", and this machine can't do it: %s", errConfine, gaps)
+			return "", nil, fmt.Errorf("%w: dataplane.confine is \"required\", and this machine can't do it: %s", errConfine, gaps)
 		}
 		log.Warn("the process is confined as far as this machine can", zap.String("missing", r.Gaps()))
-		return link.ConfinedInPart + r.Gaps(), nil
+		var gaps []link.SandboxGap
+		for _, l := range r.Missing {
+			gaps = append(gaps, link.SandboxGap{Measure: string(l.Measure), Cgo: l.Cgo})
+		}
+		return link.ConfinedInPart + r.Gaps(), gaps, nil
 	}
 	log.Info("the process is confined", zap.Uint32("user", c.User))
-	return "full", nil
+	return "full", nil, nil
 }
 
 // diskDirs are the directories in which marks lie, and the image of a suspended guest.

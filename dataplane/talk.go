@@ -159,7 +159,7 @@ func (p *process) follow(o link.Order, file *os.File) {
 	case link.OrderPowerButton:
 		p.powerButton()
 	case link.OrderReset:
-		p.reset(p.life.begin(0), "an operator requested it", 0)
+		p.reset(p.life.begin(0), pact.CauseOrdered, "an operator requested it", 0)
 	case link.OrderDump:
 		p.writeDump(o.Path, file, o.EncryptTo)
 		file = nil
@@ -207,7 +207,7 @@ const noticeFor = time.Minute
 func (p *process) change(notice string) {
 	if notice != "" {
 		p.mu.Lock()
-		p.notice, p.noticed = notice, fencing.Boot()
+		p.notice, p.noticeCause, p.noticed = notice, "", fencing.Boot()
 		p.mu.Unlock()
 	}
 	select {
@@ -291,7 +291,7 @@ func (p *process) status() link.Status {
 	s := link.Status{
 		Guest: p.cfg.Guest, Party: p.cfg.Party, Term: a.Term, Mode: "stopped", Role: link.RoleWaiting,
 		EpochAcked: acked, EpochDurable: p.store.Durable(),
-		Confinement: p.confinement,
+		Confinement: p.confinement, SandboxGaps: p.sandboxGaps,
 	}
 	switch state {
 	case core.Syncing:
@@ -359,7 +359,7 @@ func (p *process) tellFacts(s *link.Status, a pact.Assignment) {
 	}
 	p.mu.Lock()
 	if p.notice != "" && fencing.Boot()-p.noticed < noticeFor {
-		s.Facts = append(s.Facts, link.Fact{Kind: link.FactNotice, Text: p.notice})
+		s.Facts = append(s.Facts, link.Fact{Kind: link.FactNotice, Text: p.notice, Cause: p.noticeCause})
 	}
 	p.booting.tell(s, a, fencing.Boot())
 	s.Facts = p.timeline.Date(s.Facts, link.At(time.Now()))

@@ -190,7 +190,7 @@ func (p *process) watchTPM(ctx context.Context) {
 			p.roles.Side().Step(core.Failed{Err: why.Error()})
 		case engine != nil && applied.Mode == pact.Protected && time.Since(asked) >= tpmLeaveEvery:
 			asked = time.Now()
-			p.roles.Evacuate(why.Error())
+			p.roles.Evacuate(pact.CauseHost, why.Error())
 		}
 		select {
 		case <-ctx.Done():

@@ -51,7 +51,7 @@ func TestLastWordsBehindOthers(t *testing.T) {
 			time.Sleep(10 * time.Microsecond)
 		}
 		b.m.guest(func() { b.m.out.Console([]byte("last words")) })
-		b.e.PowerOff("the guest is off")
+		b.e.PowerOff(pact.CausePoweroff, "the guest is off")
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
 		time.Sleep(time.Second)
 		if got := b.m.left(); !slices.Contains(got, "console: last words") {
@@ -200,7 +200,7 @@ func TestAFaultAtTheEnd(t *testing.T) {
 		b.untilMode("solo")
 		go b.e.Close()
 		time.Sleep(time.Second)
-		b.e.Fault("disk")
+		b.e.Fault(pact.CauseDisk, "disk")
 		<-b.e.Ended()
 		<-b.h.ended
 	})

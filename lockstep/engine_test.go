@@ -471,7 +471,7 @@ func TestPowerOff(t *testing.T) {
 		b.protect()
 		b.r.setKeep(true)
 		b.m.send("last words")
-		b.e.PowerOff("S5")
+		b.e.PowerOff(pact.CausePoweroff, "S5")
 		synctest.Wait()
 		if b.h.now().Mode != pact.Protected {
 			t.Fatal("stopped before the last epoch was acknowledged")

@@ -36,7 +36,7 @@ type pairHealth struct {
 	outputAt time.Duration
 
 	badLink  bool
-	evacuate string // why the guest should be switched over; "": it should not
+	evacuate link.Fact // why the guest should be switched over; zero: it should not
 }
 
 // connected notes a new stream. A link keeps its history for as long as it leads to the same host.
@@ -66,8 +66,8 @@ func (h *pairHealth) facts() (all []link.Fact) {
 	if h.badLink {
 		all = append(all, link.Fact{Kind: link.FactDegraded, Host: h.peer.Host, Cause: link.PartLink, Text: h.linkProblem()})
 	}
-	if h.evacuate != "" {
-		all = append(all, link.Fact{Kind: link.FactEvacuate, Text: h.evacuate})
+	if h.evacuate.Kind != "" {
+		all = append(all, h.evacuate)
 	}
 	return all
 }
@@ -82,7 +82,7 @@ func (t *twin) checkHealth(now time.Duration) {
 	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
 		return
 	}
-	h.host, h.evacuate = t.cfg.Vitals(), ""
+	h.host, h.evacuate = t.cfg.Vitals(), link.Fact{}
 	if n := t.e.stats.framesReleased; n != h.released || t.e.out.Held() > 0 {
 		h.released, h.outputAt = n, now
 	}
@@ -102,9 +102,11 @@ func (t *twin) checkHealth(now time.Duration) {
 	switch action, why := vitals.Decide(h.host, h.replica, restartDelay); action {
 	case vitals.Surrender:
 		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
-		t.e.step(core.Faulty{Why: why})
-	case vitals.SwitchOver:
-		h.evacuate = why
+		t.e.step(core.Faulty{Why: why, Cause: pact.CauseDisk})
+	case vitals.LeaveSlowCPU:
+		h.evacuate = link.Fact{Kind: link.FactEvacuate, Text: why, Cause: string(pact.CauseStall)}
+	case vitals.LeaveSlowDisk:
+		h.evacuate = link.Fact{Kind: link.FactEvacuate, Text: why, Cause: string(pact.CauseDisk)}
 	case vitals.Stay:
 		if h.link.Slow.Degraded() && s.links == t.calls.Links() && s.links.Faster(now, h.link.RTT) {
 			h.link.Forgive()
@@ -121,7 +123,7 @@ func (e *Engine) DiskHangs(why string) bool {
 	if h := &e.twin.health; e.twin.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
 		return false // see checkHealth
 	}
-	e.step(core.Faulty{Why: why})
+	e.step(core.Faulty{Why: why, Cause: pact.CauseDisk})
 	return true
 }
 

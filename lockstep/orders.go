@@ -46,10 +46,12 @@ func (e *Engine) MarkerDurable(t pact.Term) {
 }
 
 // Fault says that this host can't run the guest correctly any more.
-func (e *Engine) Fault(why string) { e.feed(core.Faulty{Why: why}) }
+func (e *Engine) Fault(cause pact.Cause, why string) { e.feed(core.Faulty{Why: why, Cause: cause}) }
 
 // PowerOff says that the guest has switched itself off, or is to run no more for another reason.
-func (e *Engine) PowerOff(why string) { e.feed(core.PoweredOff{Why: why}) }
+func (e *Engine) PowerOff(cause pact.Cause, why string) {
+	e.feed(core.PoweredOff{Why: why, Cause: cause})
+}
 
 // EndEpoch ends the running epoch and returns once it has been captured. Where no replica follows the guest,
 // or it is about to be handed over, there is nothing to wait for. It is for somebody who writes much of the

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/mend"
 	"github.com/pollux-ha/pollux/vmm"
@@ -140,7 +141,7 @@ func (r *repairs) mend(page uint32) {
 		r.pages.Mended(page, d)
 		e.mu.Unlock()
 		if err != nil {
-			e.Fault(err.Error())
+			e.Fault(pact.CauseMemory, err.Error())
 			return
 		}
 		took := e.cfg.Now() - d.Since

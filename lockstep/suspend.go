@@ -3,6 +3,7 @@ package lockstep
 import (
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
 )
@@ -40,7 +41,7 @@ func (e *Engine) keepStandstill(p Pause) {
 	}
 	state, err := p.State()
 	if err != nil {
-		e.step(core.Faulty{Why: "the guest can't be suspended: " + err.Error()})
+		e.step(core.Faulty{Why: "the guest can't be suspended: " + err.Error(), Cause: pact.CauseHost})
 		return
 	}
 	e.standstill = Standstill{State: state, At: e.cfg.Now()}

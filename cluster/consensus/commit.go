@@ -79,7 +79,7 @@ func (n *Node) Find(guest string) (pact.Assignment, error) {
 	case !n.Current():
 		return a, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", ErrNoQuorum, guest)
 	}
-	return a, fmt.Errorf("%w: %q", refusal.ErrNoGuest, guest)
+	return a, refusal.NoGuest(guest)
 }
 
 // FindRunning is Find for what can be ordered only of a guest that runs.

@@ -1,6 +1,7 @@
 package hostinfo
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -26,6 +27,7 @@ type DiskJob struct {
 	Directory string `json:"directory,omitempty"`
 	// Step says what it does now. Bytes of OfBytes are through in that step, holes included.
 	Step    string `json:"step,omitempty"`
+	Phase   Phase  `json:"phase,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
 	OfBytes int64  `json:"of_bytes,omitempty"`
 	// Final says that it can't be cancelled any more.
@@ -40,11 +42,20 @@ type DiskJob struct {
 	Lost *[]LostRange `json:"lost,omitempty"`
 }
 
-// Steps of a DiskJob that other members act on. Released versions report the same texts.
+// Phase is the code of a step that other members act on.
+type Phase string
+
+// The values of Phase.
 const (
-	StepCopyMemory = "copies the memory"
-	StepWriteDisks = "writes the disks"
+	CopyMemory Phase = "copy-memory"
+	WriteDisks Phase = "write-disks"
 )
+
+// releasedPhases has the phases of the steps that a member without Phase reports (until level 6).
+var releasedPhases = map[string]Phase{"copies the memory": CopyMemory, "writes the disks": WriteDisks}
+
+// In reports whether the job is in a phase.
+func (j DiskJob) In(p Phase) bool { return cmp.Or(j.Phase, releasedPhases[j.Step]) == p }
 
 // Percent is how far its step is.
 func (j DiskJob) Percent() int { return int(100 * float64(j.Bytes) / float64(max(j.OfBytes, 1))) }

@@ -3,6 +3,9 @@ package link
 // OrderDamage has a page of the copy's memory behave as if its hardware were damaged.
 const OrderDamage = "damage"
 
+// DamageRefused is the Cause of the FactNotice by which a process refuses it.
+const DamageRefused = "damage-refused"
+
 // PageBytes is the size of a page of guest memory.
 const PageBytes = 4096
 

@@ -19,14 +19,14 @@ const (
 	PartLink    = "replication link"
 )
 
-// EvacuationReason is the text of a status's FactEvacuate, or "". The status may be nil.
-func EvacuationReason(s *Status) string {
+// Evacuation returns a status's FactEvacuate, or the zero Fact. The status may be nil.
+func Evacuation(s *Status) Fact {
 	if s != nil {
 		for _, f := range s.Facts {
 			if f.Kind == FactEvacuate {
-				return f.Text
+				return f
 			}
 		}
 	}
-	return ""
+	return Fact{}
 }

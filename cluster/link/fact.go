@@ -13,7 +13,7 @@ type Fact struct {
 	Text  string `json:"text,omitempty"`  // the cause, in the words of whoever met it
 	Since Moment `json:"since,omitzero"`  // when it began
 	Until Moment `json:"until,omitzero"`  // when it ends by itself; zero: not known
-	Cause string `json:"cause,omitempty"` // of FactNoStream: what kind of failure Text tells of
+	Cause string `json:"cause,omitempty"` // the code for Text: a pact.Cause with FactEvacuate, else one of those below
 }
 
 // The kinds of Fact.

@@ -1,8 +1,12 @@
 package link
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import (
+	"cmp"
 
-// Reasons that a process gives in a Stop which the guest has caused. Released processes send these texts, so they must not change.
+	"github.com/pollux-ha/pollux/cluster/pact"
+)
+
+// Reasons that a process gives in a Stop which the guest has caused.
 const (
 	StopPoweroff = "the guest asked for power-off"
 	StopPanic    = "the guest's kernel has panicked"
@@ -10,12 +14,20 @@ const (
 	StopCrash    = "the guest has crashed"
 )
 
-// HaltOf classifies the reason of a Stop; "": the guest has not caused it.
-func HaltOf(reason string) pact.Halt {
-	switch reason {
-	case StopPoweroff:
+// releasedStops has the causes for the reasons that processes without pact.Cause give (until level 6).
+var releasedStops = map[string]pact.Cause{
+	"the guest asked for power-off":    pact.CausePoweroff,
+	"the guest's kernel has panicked":  pact.CauseCrash,
+	"the guest's watchdog has expired": pact.CauseCrash,
+	"the guest has crashed":            pact.CauseCrash,
+}
+
+// HaltOf classifies a Stop; "": the guest has not caused it.
+func HaltOf(stop pact.Command) pact.Halt {
+	switch cmp.Or(stop.Cause, releasedStops[stop.Reason]) {
+	case pact.CausePoweroff:
 		return pact.HaltPoweroff
-	case StopPanic, StopWatchdog, StopCrash:
+	case pact.CauseCrash:
 		return pact.HaltCrash
 	}
 	return ""

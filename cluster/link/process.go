@@ -114,6 +114,12 @@ const (
 // ConfinedInPart begins a Status's Confinement where measures are missing. Each follows with its reason in brackets.
 const ConfinedInPart = "partial: "
 
+// SandboxGap is a measure that a process could not apply.
+type SandboxGap struct {
+	Measure string `json:"measure"`
+	Cgo     bool   `json:"cgo,omitempty"` // because the program was built with cgo
+}
+
 // Modes of a Confinement.
 const (
 	ConfineAuto     = "auto"

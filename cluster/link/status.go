@@ -62,6 +62,8 @@ type Status struct {
 
 	// Confinement says how the process is shut in: "full", "off", or "partial: " and what is missing.
 	Confinement string `json:"confinement,omitempty"`
+	// SandboxGaps are the measures that a partial Confinement lacks.
+	SandboxGaps []SandboxGap `json:"sandbox_gaps,omitempty"`
 	// ScribeGone says that nobody writes the process's events any more: it needs another scribe.
 	ScribeGone bool `json:"scribe_gone,omitempty"`
 	// SuspectDisks are those of this host's that have failed under the guest.

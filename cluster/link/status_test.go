@@ -15,7 +15,7 @@ func TestStatusKeepsItsKeys(t *testing.T) {
 		dump,omitempty epoch_acked epoch_captured epoch_durable epochs export,omitempty facts,omitzero filled,omitempty frames_held
 		frames_released freeze,omitempty guest heals,omitempty histograms,omitempty kept,omitempty lacked_room,omitempty links,omitempty
 		lockstep,omitempty log_trouble,omitempty memory,omitempty mode no_room,omitempty off,omitempty party plugging,omitempty
-		recent_backups,omitempty resent,omitempty role scribe_gone,omitempty scrubbed,omitempty second_copy,omitempty sent,omitzero
+		recent_backups,omitempty resent,omitempty role sandbox_gaps,omitempty scribe_gone,omitempty scrubbed,omitempty second_copy,omitempty sent,omitzero
 		slow_disk_ms,omitempty suspect_disks,omitempty switch_frames,omitempty sync,omitempty sync_done_bytes sync_total_bytes term
 		timings_us,omitempty traffic,omitempty vlans,omitempty wire_bytes`)
 	var got []string

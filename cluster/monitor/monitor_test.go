@@ -118,10 +118,10 @@ func TestCondition(t *testing.T) {
 	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.Card{"g": {{Network: "lan"}}}
 	says := peers.HostInfo{Name: "b", Networks: networks, Cards: cards, FreeBytes: &free, Processes: []peers.ProcessInfo{
 		{Guest: "new"}, {Guest: "full", Status: &link.Status{NoRoom: "disk 0"}}, {Guest: "was full", Status: &link.Status{LackedRoom: true}},
-		{Guest: "slow", Status: &link.Status{Facts: []link.Fact{{Kind: link.FactEvacuate, Text: "stalls"}}}},
+		{Guest: "slow", Status: &link.Status{Facts: []link.Fact{{Kind: link.FactEvacuate, Text: "stalls", Cause: "stall"}}}},
 	}}
 	want := diagnosis.Condition{Refuge: true, Networks: networks, Cards: cards, Free: 7, NoRoom: map[string]string{"full": "disk 0"}, Lacked: map[string]bool{"was full": true}}
-	want.Slow = map[string]string{"slow": "stalls"}
+	want.Slow = map[string]diagnosis.Reason{"slow": {Trigger: diagnosis.SlowHost, Cause: pact.CauseStall, Why: "stalls"}}
 	if got := condition(says, judge.Place{}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
 	}

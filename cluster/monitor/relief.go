@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/judge"
 	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/judge/incident"
 	"github.com/pollux-ha/pollux/cluster/judge/switchover"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/operators"
@@ -131,7 +133,7 @@ func (r *Relief) conditions(ctx context.Context, guests []pact.Assignment) map[s
 
 func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Condition) error {
 	a := m.Guest
-	request := evacuation.Request{Why: m.Why, Purpose: judge.Relief, Check: r.recheck(m, m.Why == here.Slow[a.Guest])}
+	request := evacuation.Request{Why: m.Why, Purpose: judge.Relief, Fault: m.Cause, Check: r.recheck(m)}
 	if m.Outage {
 		request.Budget, request.Fallback = switchover.Outage(a.Spec), true
 	}
@@ -140,12 +142,12 @@ func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Cond
 	if a.MayMirror() {
 		detail["mirrored"] = true // as in evidence.Order
 	}
-	if work, is := r.Quarantine.Maintenance(r.Host); is && m.Why == work.Text() {
+	if work, _ := r.Quarantine.Maintenance(r.Host); m.Trigger == diagnosis.Maintenance {
 		kind = audit.RoleChange // nothing is broken
+		work.Name = r.Host      // it may just have ended
 		request.Why, _ = work.Words()
 		request.Unstoppable = r.Host + " is in maintenance; ending that cancels the switchover"
 	}
-	request.Fault = kind == audit.Fault
 	if err := r.Events.Record(ctx, audit.Event{Kind: kind, Guest: a.Guest, Term: uint64(a.Term), Actor: "daemon", Detail: detail}); err != nil {
 		return fmt.Errorf("the event log can't be written: %w", err)
 	}
@@ -160,12 +162,12 @@ func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Cond
 }
 
 // recheck returns the check that a guest is still better off on its replica's host. Reports of a slow host come and go.
-func (r *Relief) recheck(m diagnosis.Move, slow bool) func(pact.Assignment, peers.HostInfo) error {
+func (r *Relief) recheck(m diagnosis.Move) func(pact.Assignment, peers.HostInfo) error {
 	return func(a pact.Assignment, target peers.HostInfo) error {
 		switch now := diagnosis.Judge(a, r.condition(r.Reports.Own()), r.condition(target)); {
 		case now.Why != "" && (now.Outage || !m.Outage):
 			return nil
-		case slow:
+		case m.Trigger == diagnosis.SlowHost:
 			return fmt.Errorf("%w: %s is no longer slower than %s", evacuation.ErrUnsure, r.Host, a.Replica.Host)
 		}
 		return fmt.Errorf("%w: the reason to move to %s no longer holds", operators.ErrWithdrawn, a.Replica.Host)
@@ -182,7 +184,7 @@ func condition(info peers.HostInfo, p judge.Place) diagnosis.Condition {
 	p.Ends = info.Leaving
 	c := diagnosis.Condition{
 		Networks: info.Networks, Cards: info.Cards, Shut: p.Bars(judge.Relief) != "", Refuge: p.Bars(judge.Departure) == "",
-		NoRoom: map[string]string{}, Lacked: map[string]bool{}, Slow: map[string]string{},
+		NoRoom: map[string]string{}, Lacked: map[string]bool{}, Slow: map[string]diagnosis.Reason{},
 	}
 	if p.Maintenance != nil {
 		c.Emptied = p.Maintenance.Text()
@@ -194,8 +196,8 @@ func condition(info peers.HostInfo, p judge.Place) diagnosis.Condition {
 		if p.Status != nil && p.Status.NoRoom != "" {
 			c.NoRoom[p.Guest] = p.Status.NoRoom
 		}
-		if why := link.EvacuationReason(p.Status); why != "" {
-			c.Slow[p.Guest] = why
+		if f := link.Evacuation(p.Status); f.Text != "" { // until level 6: a process may give no cause
+			c.Slow[p.Guest] = diagnosis.Reason{Trigger: diagnosis.SlowHost, Cause: cmp.Or(pact.Cause(f.Cause), incident.CauseOfText(f.Text)), Why: f.Text}
 		}
 		if p.Status != nil && p.Status.LackedRoom {
 			c.Lacked[p.Guest] = true

@@ -385,6 +385,10 @@ type Command struct {
 	WithoutMirror bool `json:"without_mirror,omitempty" level:"5"`
 	// Planned, with Surrender, says that the guest was shut down to restart on its mirror. Its host has not failed.
 	Planned bool `json:"planned,omitempty" level:"5"`
+	// Cause classifies Reason.
+	Cause Cause `json:"cause,omitempty" level:"6"`
+	// Evacuation, with Switchover or a Planned Surrender, says that a fault of the primary's host has led to the move.
+	Evacuation bool `json:"evacuation,omitempty" level:"6"`
 	// Mirrored, with Protect, says that the replica holds only the disks.
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
 	// Mode, with SetMode, is the Spec's from now on.

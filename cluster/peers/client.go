@@ -42,7 +42,7 @@ func (c *Client) Tell(ctx context.Context, member, what string, in, out any) err
 func (c *Client) at(member string) (string, error) {
 	m, ok := c.node.Member(member)
 	if !ok {
-		return "", fmt.Errorf("%w: %q is not a member of the cluster", refusal.ErrUnreachable, member) // it may just have joined or left
+		return "", &refusal.UnknownName{Member: member, Err: fmt.Errorf("%w: %q is not a member of the cluster", refusal.ErrUnreachable, member)} // it may just have joined or left
 	}
 	return wire.At(m.Name, m.ClusterAddress), nil
 }

@@ -99,7 +99,7 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 		m.spec.Trust = pact.Trust{SecureBoot: d.SecureBoot && d.Firmware, TPM: d.TPM}
 	case pact.FirmwareBIOS:
 		m.left = slices.Insert(m.left, 0, d.WithBIOS())
-		if i := slices.IndexFunc(m.left, func(l domain.Left) bool { return l.Why == domain.NewTPM }); i >= 0 {
+		if i := slices.IndexFunc(m.left, func(l domain.Left) bool { return l.TPM }); i >= 0 {
 			m.left[i].Why = "it is omitted, because only UEFI guests have a TPM: suspend BitLocker before migrating, or have the recovery key ready"
 		}
 	}

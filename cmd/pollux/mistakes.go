@@ -142,18 +142,15 @@ func nearest(typed string, words []string) string {
 	return ""
 }
 
-// unknownName finds the name in the daemon's error about a guest or a member that it does not have.
-var unknownName = regexp.MustCompile(`no such guest: "([^"]*)"$|"([^"]*)" is (?:no|not a) member of the cluster$`)
-
-// withKnownNames adds to such an error the name that was probably meant, or those that there are.
+// withKnownNames adds to an error about an unknown guest or member the name that was probably meant, or those that exist.
 func (p *program) withKnownNames(cmd *cobra.Command, err error) error {
-	typed := unknownName.FindStringSubmatch(err.Error())
-	if typed == nil || !errors.As(err, new(*console.Error)) {
+	e, is := errors.AsType[*console.Error](err)
+	if !is || e.UnknownGuest == "" && e.UnknownMember == "" {
 		return err
 	}
-	name, complete := typed[1], p.completeGuests
+	name, complete := e.UnknownGuest, p.completeGuests
 	if name == "" {
-		name, complete = typed[2], p.completeMembers
+		name, complete = e.UnknownMember, p.completeMembers
 	}
 	names := offered(cmd, complete)
 	if len(names) == 0 || slices.Contains(names, name) {

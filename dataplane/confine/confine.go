@@ -54,6 +54,7 @@ type Dir struct {
 type Lack struct {
 	Measure Measure
 	Reason  string
+	Cgo     bool // the reason is errCgo
 }
 
 // Report tells which measures are in force.
@@ -87,7 +88,7 @@ func (r Report) But(spared []string) Report {
 
 func (r *Report) note(m Measure, err error) {
 	if err != nil {
-		r.Missing = append(r.Missing, Lack{m, strings.ReplaceAll(err.Error(), "\n", "; ")})
+		r.Missing = append(r.Missing, Lack{m, strings.ReplaceAll(err.Error(), "\n", "; "), errors.Is(err, errCgo)})
 		return
 	}
 	r.Taken = append(r.Taken, m)

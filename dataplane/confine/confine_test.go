@@ -337,7 +337,7 @@ func TestOwnUserWithoutOwnFiles(t *testing.T) {
 	if strings.Contains(r.Report.Gaps(), "cgo") {
 		t.Skip("needs a program without cgo (the race detector brings it)")
 	}
-	if len(r.Report.Missing) != 1 || r.Report.Missing[0] != (Lack{OwnFiles, "this test"}) {
+	if len(r.Report.Missing) != 1 || r.Report.Missing[0] != (Lack{Measure: OwnFiles, Reason: "this test"}) {
 		t.Errorf("missing: %v", r.Report.Gaps())
 	}
 	for _, what := range []string{"read another's disk", "read another's disk by a link", "write root's file", "open /dev/kvm", "make a file in the root"} {

@@ -37,6 +37,8 @@ func limit(alone bool) error {
 	return errors.Join(errs...)
 }
 
+var errCgo = errors.New("this program was built with cgo, whose threads Go can't reach")
+
 // everywhere makes a call on every thread of the process, the later ones inherit its effect.
 func everywhere(what string, trap, a, b, c uintptr) error {
 	_, _, e := syscall.AllThreadsSyscall(trap, a, b, c)
@@ -44,7 +46,7 @@ func everywhere(what string, trap, a, b, c uintptr) error {
 	case 0:
 		return nil
 	case syscall.ENOTSUP:
-		return fmt.Errorf("%s: this program was built with cgo, whose threads Go can't reach", what)
+		return fmt.Errorf("%s: %w", what, errCgo)
 	}
 	return fmt.Errorf("%s: %w", what, e)
 }

@@ -26,7 +26,7 @@ func (h *primarySide) Propose(c pact.Command) {
 	if c.Kind != pact.Confirm && c.Kind != pact.Mark { // which change nothing for anybody
 		r.mu.Lock()
 		if e := r.evacuation.Load(); e != nil && e.tenure == r.applied.Tenure && c.Kind == pact.Switchover {
-			c.Reason = pact.ShortReason(incident.Evacuation + e.why)
+			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
 		r.asked = c
 		r.mu.Unlock()

@@ -270,7 +270,7 @@ func TestThePrimaryHearsWhatTheProcessHears(t *testing.T) {
 		if !slices.Equal(left, []string{"before"}) {
 			t.Errorf("left: %q", left)
 		}
-		b.Engine().Fault("no luck")
+		b.Engine().Fault(pact.CauseHost, "no luck")
 		b.endsWith(link.ExitFailed)
 	})
 }

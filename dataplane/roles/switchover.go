@@ -36,13 +36,14 @@ func (r *Roles) Switchover() {
 // evacuation is why this process has started a switchover by itself.
 type evacuation struct {
 	tenure pact.Term
+	cause  pact.Cause
 	why    string
 }
 
 // Evacuate switches the guest over because a part of this host is failing, which makes the move an incident.
-func (r *Roles) Evacuate(why string) {
+func (r *Roles) Evacuate(cause pact.Cause, why string) {
 	if a, e := r.Applied(); e != nil {
-		r.evacuation.Store(&evacuation{a.Tenure, why})
+		r.evacuation.Store(&evacuation{a.Tenure, cause, why})
 		e.Switchover()
 	}
 }

@@ -10,9 +10,10 @@ type Action int
 
 // The actions.
 const (
-	Stay       Action = iota
-	SwitchOver        // the guest remains protected
-	Surrender         // a switchover would wait for the hung storage
+	Stay          Action = iota
+	LeaveSlowCPU         // by a switchover, so the guest remains protected
+	LeaveSlowDisk        // likewise
+	Surrender            // a switchover would wait for the hung storage
 )
 
 // Decide compares a primary's host with its replica's. restartDelay is the least time to wait if a failover reboots the guest.
@@ -23,9 +24,9 @@ func Decide(primary Host, replica Report, restartDelay time.Duration) (action Ac
 		return Surrender, "the disk is not responding, and the replica's is"
 	case !healthy || primary.storage.Hung >= HangLimit:
 	case primary.CPU.persists():
-		return SwitchOver, "the host stalls repeatedly, and the replica's does not"
+		return LeaveSlowCPU, "the host stalls repeatedly, and the replica's does not"
 	case primary.Disk.persists() && replica.StorageWorks() && replica.DiskTest < primary.latency:
-		return SwitchOver, "the disk is much slower than usual, and slower than the replica's"
+		return LeaveSlowDisk, "the disk is much slower than usual, and slower than the replica's"
 	}
 	return Stay, ""
 }

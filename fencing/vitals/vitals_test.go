@@ -56,8 +56,8 @@ func TestStorage(t *testing.T) {
 		{"a flush of scattered writes", commits(5000, 4096, 20*time.Second), fast, false, Stay},
 		{"throttled bulk writes", func(s *server) { s.do(Write, 1<<20, 200*ms) }, fast, false, Stay},
 		{"a large discard", func(s *server) { s.do(Write, 20<<40, 30*time.Second) }, fast, false, Stay},
-		{"slow flushes", commits(1, 4096, 50*ms), fast, true, SwitchOver},
-		{"slow reads", func(s *server) { s.do(Read, 8192, 800*ms) }, fast, true, SwitchOver},
+		{"slow flushes", commits(1, 4096, 50*ms), fast, true, LeaveSlowDisk},
+		{"slow reads", func(s *server) { s.do(Read, 8192, 800*ms) }, fast, true, LeaveSlowDisk},
 		{"an equally slow replica", commits(1, 4096, 50*ms), Report{DiskTest: 50 * ms}, true, Stay},
 		{"a replica that was just evacuated", commits(1, 4096, 50*ms), Report{DiskTest: ms, Avoid: true}, true, Stay},
 		{"a stuttering replica", commits(1, 4096, 50*ms), Report{DiskTest: ms, CPU: 60}, true, Stay},
@@ -97,8 +97,8 @@ func TestCPU(t *testing.T) {
 		want       Action
 	}{
 		{"busy with the guest", 20 * ms, 2 * period, 1, Stay},
-		{"starved", 20 * ms, ms, 1, SwitchOver},
-		{"stalled in firmware", 60 * ms, 4 * period, 1, SwitchOver},
+		{"starved", 20 * ms, ms, 1, LeaveSlowCPU},
+		{"stalled in firmware", 60 * ms, 4 * period, 1, LeaveSlowCPU},
 		{"an occasional stall", 60 * ms, 0, 10, Stay},
 		{"one long stall", time.Minute, 0, 1000, Stay},
 	} {

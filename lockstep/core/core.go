@@ -48,7 +48,9 @@ type Core struct {
 	suspend   bool // power is set because the guest is suspended
 	killed    string
 	fault     string
-	lostPage  string // a damaged page that nobody has the content of, and that the guest has not needed yet
+
+	powerCause, faultCause pact.Cause // the codes for those texts
+	lostPage               string     // a damaged page that nobody has the content of, and that the guest has not needed yet
 
 	// What the driver was told.
 	open      bool       // the gate
@@ -208,7 +210,7 @@ func (c *Core) absorb(ev Event) {
 	case SwitchoverExpired:
 		c.switching = false
 	case Faulty:
-		c.setFault(ev.Why)
+		c.setFault(ev.Cause, ev.Why)
 	case Damaged:
 		c.damaged(ev)
 	case Copied:
@@ -219,7 +221,7 @@ func (c *Core) absorb(ev Event) {
 		c.blocksCopied(ev)
 	case PoweredOff:
 		if c.power == "" {
-			c.power, c.suspend = reason(ev.Why, "the guest switched itself off"), ev.Suspend
+			c.power, c.powerCause, c.suspend = reason(ev.Why, "the guest switched itself off"), ev.Cause, ev.Suspend
 			c.abandonSeal()
 			c.switching = false
 		}
@@ -239,11 +241,11 @@ func reason(s, otherwise string) string {
 	return s
 }
 
-func (c *Core) setFault(why string) {
+func (c *Core) setFault(cause pact.Cause, why string) {
 	if c.fault != "" {
 		return
 	}
-	c.fault = reason(why, "a fault of this host")
+	c.fault, c.faultCause = reason(why, "a fault of this host"), cause
 	c.detail = c.fault
 	c.switching = false
 	c.abandonSeal()

@@ -35,13 +35,13 @@ func (c *Core) damaged(ev Damaged) {
 	case known && !ev.Dirty:
 		return // it has been asked for
 	case !held && c.a.Mirrored:
-		c.setFault(why + ", and the mirror has no copy of the memory")
+		c.setFault(pact.CauseMemory, why+", and the mirror has no copy of the memory")
 	case !held:
-		c.setFault(why + ", and no replica to repair it from")
+		c.setFault(pact.CauseMemory, why+", and no replica to repair it from")
 	case ev.Dirty:
-		c.setFault(why + ", written since the last checkpoint")
+		c.setFault(pact.CauseMemory, why+", written since the last checkpoint")
 	case len(c.pages) >= maxDamaged:
-		c.setFault(fmt.Sprintf("%s, one of more than %d", why, maxDamaged))
+		c.setFault(pact.CauseMemory, fmt.Sprintf("%s, one of more than %d", why, maxDamaged))
 	default:
 		if c.pages == nil {
 			c.pages = make(map[uint32]damagedPage)
@@ -97,6 +97,6 @@ func (c *Core) failPages(why string) {
 	if c.fault != "" {
 		return
 	}
-	c.setFault(why)
+	c.setFault(pact.CauseMemory, why)
 	c.giveUp = true
 }

@@ -133,7 +133,7 @@ func (c *Core) decision() (pact.Command, bool) {
 	protected := c.a.Mode == pact.Protected
 	if c.fault != "" {
 		if protected {
-			return pact.Command{Kind: pact.Surrender, Reason: c.fault}, true
+			return pact.Command{Kind: pact.Surrender, Reason: c.fault, Cause: c.faultCause}, true
 		}
 		return protect() // asked already: otherwise the fault would have been the end
 	}
@@ -152,7 +152,7 @@ func (c *Core) decision() (pact.Command, bool) {
 		if c.doubtful() || c.marker < c.since {
 			return pact.Command{}, false // first what it still has to say
 		}
-		stop := pact.Command{Kind: pact.Stop, Reason: c.power, Suspend: c.suspend}
+		stop := pact.Command{Kind: pact.Stop, Reason: c.power, Cause: c.powerCause, Suspend: c.suspend}
 		if protected && !c.suspend { // protected output is gated, so the final epoch is acknowledged
 			stop.FinalEpoch = c.final
 		}

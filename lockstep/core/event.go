@@ -98,7 +98,10 @@ type (
 	SwitchoverExpired struct{}
 
 	// Faulty says that this host or process can't run the guest correctly any more.
-	Faulty struct{ Why string }
+	Faulty struct {
+		Why   string
+		Cause pact.Cause
+	}
 
 	// Damaged says that a page of guest memory can't be read. Dirty: it may have been written since the newest
 	// captured epoch. Held: no epoch that the replica has yet to acknowledge brings it. Needed: somebody waits for it.
@@ -137,6 +140,7 @@ type (
 	PoweredOff struct {
 		Why     string
 		Suspend bool
+		Cause   pact.Cause
 	}
 
 	// Killed is the operator pulling the guest's plug.

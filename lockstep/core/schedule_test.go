@@ -238,7 +238,7 @@ func (w *world) random() error {
 	case 21:
 		switch w.rng.IntN(200) {
 		case 0:
-			return w.step(Faulty{"fault"})
+			return w.step(Faulty{Why: "fault"})
 		case 1:
 			w.running = false
 			return w.step(PoweredOff{})

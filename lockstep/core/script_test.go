@@ -198,7 +198,7 @@ func parseEvent(f []string) (Event, error) {
 	case "switchover-expired":
 		return SwitchoverExpired{}, nil
 	case "faulty":
-		return Faulty{w.text()}, nil
+		return Faulty{Why: w.text()}, nil
 	case "damaged":
 		return Damaged{Page: uint32(w.num("page")), Dirty: w.has("dirty"), Held: w.has("held"), Needed: w.has("needed")}, nil
 	case "copied":

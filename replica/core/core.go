@@ -62,6 +62,7 @@ type Core struct {
 	asks   int           // numbers the IDs
 
 	impaired    bool          // the primary gets a head start, as that of a mirror does
+	cause       pact.Cause    // of the latest suspicion
 	suspicion   string        // why a mirror will ask for the guest when the primary's head start is over
 	quorumProbe *pact.Command // whose answer begins that head start; nil: none is open
 	delay       string        // ID of the Delay that ends it; empty: none is running

@@ -9,8 +9,9 @@ import "github.com/pollux-ha/pollux/cluster/pact"
 // solo. That time begins when Raft has answered a probe: without a quorum the primary can't use it. Safety does not depend on the wait.
 //
 // An impaired replica waits too, but only for one commit: it may have caused the loss itself, and would be the worse host.
-func (c *Core) suspect(why string) []Action {
+func (c *Core) suspect(cause pact.Cause, why string) []Action {
 	c.clearSuspicion()
+	c.cause = cause
 	if !c.a.Mirrored && !c.impaired || c.a.IsGone(c.a.Primary) {
 		return c.promote(why)
 	}

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -43,7 +42,7 @@ func (c *Core) applied(a pact.Assignment) []Action {
 	case a.Primary == c.self:
 		return append(out, c.appliedPrimary()...)
 	case c.suspicion != "" && newDelay:
-		return append(out, c.suspect(c.suspicion)...)
+		return append(out, c.suspect(c.cause, c.suspicion)...)
 	case a.Mode == pact.Protected && a.Replica == c.self:
 		return append(out, c.appliedReplica(raised)...)
 	}
@@ -142,7 +141,10 @@ func (c *Core) appliedReplica(raised bool) []Action {
 	}
 	if c.state == Replica && c.first && (c.a.Mirrored || c.suspicion != "") && c.a.IsGone(c.a.Primary) {
 		c.first = false
-		return c.suspect(cmp.Or(c.suspicion, "the primary has exited"))
+		if c.suspicion != "" {
+			return c.suspect(c.cause, c.suspicion)
+		}
+		return c.suspect(pact.CauseNoStream, "the primary has exited")
 	}
 	if !raised {
 		return nil
@@ -159,7 +161,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		}
 		return append(out, c.release()...)
 	}
-	return c.suspect("the stream had ended before the entry was applied")
+	return c.suspect(pact.CauseNoStream, "the stream had ended before the entry was applied")
 }
 
 // appliedOther: somebody else's guest, and this process has no right to it.
@@ -239,7 +241,7 @@ func (c *Core) again() []Action {
 		out = append(out, Propose{*c.quorumProbe})
 	}
 	if c.state == Replica && !c.in.welcomed && !c.first {
-		return append(out, c.suspect("there is no stream")...)
+		return append(out, c.suspect(pact.CauseNoStream, "there is no stream")...)
 	}
 	if len(out) > 0 {
 		out = append(out, AskLater{})

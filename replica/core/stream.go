@@ -175,7 +175,7 @@ func (c *Core) lost(e Lost) []Action {
 			c.first = true
 			return append(out, Arm{FirstContact: true}, Note{Kind: "stream-lost", Text: e.Why})
 		}
-		return append(out, c.suspect("the stream ended: "+e.Why)...)
+		return append(out, c.suspect(pact.CauseStreamEnded, "the stream ended: "+e.Why)...)
 	}
 	return out
 }
@@ -193,9 +193,9 @@ func (c *Core) silent() []Action {
 		}
 		if c.first {
 			c.first = false
-			return c.suspect("the primary did not open a stream")
+			return c.suspect(pact.CauseNoStream, "the primary did not open a stream")
 		}
-		return c.suspect("silence on the stream")
+		return c.suspect(pact.CauseNoStream, "silence on the stream")
 	}
 	return nil
 }
@@ -210,6 +210,6 @@ func (c *Core) promote(why string) []Action {
 	}
 	c.state = Promoting
 	c.ask = c.command(pact.Promote)
-	c.ask.Epoch, c.ask.Reason = c.img.acked, why
+	c.ask.Epoch, c.ask.Reason, c.ask.Cause = c.img.acked, why, c.cause
 	return []Action{Disarm{}, Propose{*c.ask}, AskLater{}, Note{Kind: "promotion-asked", Text: why}}
 }

@@ -259,7 +259,7 @@ func (h *host) look(d *dice) {
 			continue
 		}
 		if e := p.roles.Engine(); e != nil && a.Desired == pact.DesiredStopped && !p.dead() && !p.frozen() {
-			e.PowerOff("its power button was pressed")
+			e.PowerOff(pact.CausePoweroff, "its power button was pressed")
 		}
 		if h.w.hardware != nil {
 			h.relieve(a, p)

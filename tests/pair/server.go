@@ -94,7 +94,7 @@ func (m *machine) commit(f write) bool {
 	}
 	m.io.Unlock()
 	if a, e := m.p.roles.Applied(); err != nil && e != nil && a.Mode == pact.Protected {
-		e.Fault(err.Error())
+		e.Fault(pact.CauseDisk, err.Error())
 	}
 	m.p.thawed()
 	m.lock.Lock()
@@ -121,7 +121,7 @@ func (p *process) status() *link.Status {
 
 // relieve is the daemon's monitor.Relief.
 func (h *host) relieve(a pact.Assignment, primary *process) {
-	here := diagnosis.Condition{Slow: map[string]string{guestName: link.EvacuationReason(primary.status())}}
+	here := diagnosis.Condition{Slow: map[string]diagnosis.Reason{guestName: {Why: link.Evacuation(primary.status()).Text}}}
 	if len(h.relief.Plan(h.w.now(), []pact.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {
 		h.w.undo.Go(func() {
 			primary.thawed()

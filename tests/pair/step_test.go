@@ -29,7 +29,7 @@ var modelled = map[string]func(p, r *process){
 	"the primary stands still":           func(p, _ *process) { p.stand(sim.Outage) },
 	"the replica stands still":           func(_, r *process) { r.stand(sim.Outage) },
 	"a switchover is ordered":            func(p, _ *process) { p.switchover() },
-	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault("a fault") },
+	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault(pact.CauseHost, "a fault") },
 	"the replica is shed":                func(p, _ *process) { p.roles.Engine().Release() },
 	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff("by itself") },
 	"the guest is killed":                func(p, _ *process) { p.roles.Engine().Kill("by order") },

@@ -111,7 +111,7 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 					points[i].Unreadable = cmp.Or(outage, failures[p.Number])
 				}
 			case read:
-				points[i].Verified, points[i].Damage, points[i].Unreadable = cmp.Or(r.Verified, now), r.Damage, ""
+				points[i].Verified, points[i].Damage, points[i].FromDamaged, points[i].Unreadable = cmp.Or(r.Verified, now), r.Damage, r.FromDamaged, ""
 			case p.Directory == l.Directory && p.Damage != "": // its headers are still damaged
 				points[i].Verified, points[i].Unreadable = now, ""
 			}

@@ -51,9 +51,9 @@ var (
 
 // Request asks for a guest of this host to move to its replica.
 type Request struct {
-	Task    string // the task's ID; empty: a new one
-	Why     string // empty: an operator wants it
-	Fault   bool   // Why is a fault of this host, which makes the move an incident
+	Task    string     // the task's ID; empty: a new one
+	Why     string     // empty: an operator wants it
+	Fault   pact.Cause // set if Why is a fault of this host, which makes the move an incident
 	Purpose judge.Purpose
 	// Check returns an error once the reason no longer holds; nil: it always does.
 	Check func(a pact.Assignment, target peers.HostInfo) error
@@ -102,8 +102,8 @@ func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*
 	p := k.Process(a.Primary)
 	switch {
 	case r.Task == "" && !r.Restart && !a.MayMirror():
-		if r.Fault && p != nil {
-			k.Evacuates(&a, r.Why)
+		if r.Fault != "" && p != nil {
+			k.Evacuates(&a, r.Fault, r.Why)
 		}
 		return nil, k.Switchover(ctx)
 	case a.Mode != pact.Protected || p == nil || !p.Ready():
@@ -333,8 +333,8 @@ func (s *Switchover) order(ctx context.Context, a pact.Assignment) error {
 	if err := s.commit(why); err != nil {
 		return err
 	}
-	if s.request.Fault {
-		s.keeper.Evacuates(&a, s.request.Why)
+	if s.request.Fault != "" {
+		s.keeper.Evacuates(&a, s.request.Fault, s.request.Why)
 	}
 	if s.ordered = time.Now(); s.copy.Latched {
 		return s.keeper.Switchover(ctx)

@@ -45,8 +45,11 @@ func (j *job) set(change func(*hostinfo.DiskJob)) {
 }
 
 // step says what the job does from now on.
-func (j *job) step(text string) {
-	j.set(func(t *hostinfo.DiskJob) { t.Step, t.Bytes, t.OfBytes = text, 0, 0 })
+func (j *job) step(text string) { j.enter("", text) }
+
+// enter begins a step that other members act on.
+func (j *job) enter(phase hostinfo.Phase, text string) {
+	j.set(func(t *hostinfo.DiskJob) { t.Phase, t.Step, t.Bytes, t.OfBytes = phase, text, 0, 0 })
 }
 
 // tell says how far the step is.

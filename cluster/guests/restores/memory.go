@@ -42,7 +42,7 @@ type memory struct {
 
 func (m *memory) Moment(pause time.Duration) {
 	m.of.Memory, m.of.PauseSeconds = true, pause.Seconds()
-	m.j.step(hostinfo.StepCopyMemory)
+	m.j.enter(hostinfo.CopyMemory, "copies the memory")
 }
 
 // backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.

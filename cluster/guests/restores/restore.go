@@ -140,7 +140,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s pact.Spec, staged *disks.Sta
 			return err
 		}
 	}
-	j.step(hostinfo.StepWriteDisks)
+	j.enter(hostinfo.WriteDisks, "writes the disks")
 	err = from.each(j, s, func(i int, disk backups.Source, tell func(int64)) error { return staged.Write(ctx, s, i, disk, tell) })
 	d.reportDamage(ctx, j.From.Guest, from)
 	if lost := from.lost(); lost != nil {

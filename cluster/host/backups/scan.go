@@ -110,7 +110,7 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		*text = plain.Short(*text, damageMax)
 	}
 	if d.Suspect != "" && p.Damage == "" {
-		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
+		p.MarkSuspect(d.Suspect)
 	}
 	p.UUID, p.Capture, p.Hardware.MemoryBytes, p.Hardware.CPUs = d.UUID, d.Capture, d.Spec.MemoryBytes, d.Spec.CPUs
 	if (p.MissingKey != "" || p.Unreadable != "") && p.Time.IsZero() {

@@ -14,8 +14,8 @@ type Handover struct {
 	From pact.Party
 	To   pact.Party
 	Why  string
-	// Fault says that it is an evacuation, not a planned move.
-	Fault bool
+	// Fault is the cause of an evacuation; "": the move is planned.
+	Fault pact.Cause
 	// Fit asks the mirror's host, once the guest is off. If it is not fit, the guest starts again as after any other stop.
 	Fit func() bool
 }
@@ -49,8 +49,8 @@ func (h *Handover) surrender(stop pact.Command, a pact.Assignment) (pact.Command
 		return stop, false
 	}
 	c := pact.Command{Kind: pact.Surrender, ID: stop.ID + "-h", Guest: stop.Guest, Term: stop.Term, By: stop.By, Reason: h.Why, Planned: true}
-	if h.Fault {
-		c.Reason = incident.Evacuation + h.Why
+	if h.Fault != "" {
+		c = incident.AsEvacuation(c, h.Fault, h.Why)
 	}
 	return c, a.Mirrored && a.Replica == h.To && a.Desired == pact.DesiredRunning && h.Fit()
 }
@@ -61,31 +61,38 @@ const evacuationValid = time.Minute
 // evacuation is why a switchover was ordered, which its process does not know.
 type evacuation struct {
 	tenure pact.Term
+	cause  pact.Cause
 	why    string
 	at     time.Time
 }
 
 // Evacuates gives the reason for the switchover that is about to be ordered. All members then learn that it was not planned.
-func (k *Keeper) Evacuates(a *pact.Assignment, why string) {
-	k.evacuation.Store(&evacuation{a.Tenure, why, time.Now()})
+func (k *Keeper) Evacuates(a *pact.Assignment, cause pact.Cause, why string) {
+	k.evacuation.Store(&evacuation{a.Tenure, cause, why, time.Now()})
 }
 
 // submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.
 func (k *Keeper) submit(ctx context.Context, c pact.Command) (pact.Verdict, error) {
 	node := k.host.node.Load()
+	propose := func(c pact.Command) (pact.Verdict, error) {
+		if node.CheckLevel(6) != nil { // until level 6
+			c.Cause, c.Evacuation = "", false
+		}
+		return node.Propose(ctx, c)
+	}
 	if e := k.evacuation.Load(); e != nil && c.Kind == pact.Switchover && time.Since(e.at) < evacuationValid {
 		if a, _ := k.host.guest(k.Guest); a.Tenure == e.tenure {
-			c.Reason = pact.ShortReason(incident.Evacuation + e.why)
+			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
 	}
 	if h := k.handover.Load(); h != nil {
 		a, _ := k.host.guest(k.Guest)
 		if instead, ok := h.surrender(c, a); ok {
-			instead.Planned = node.CheckCommand(instead) == nil // until level 5
-			if v, err := node.Propose(ctx, instead); err != nil {
+			instead.Planned = node.CheckLevel(5) == nil // until level 5
+			if v, err := propose(instead); err != nil {
 				return v, err
 			}
 		}
 	}
-	return node.Propose(ctx, c)
+	return propose(c)
 }

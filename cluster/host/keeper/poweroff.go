@@ -16,7 +16,7 @@ func classifyStop(c pact.Command, ordered bool, level int) pact.Command {
 	if level < pact.DiskSynced.Level() { // until level 4: the Stop would be refused
 		c.FinalEpoch = 0
 	} else if !ordered {
-		c.Halt = link.HaltOf(c.Reason)
+		c.Halt = link.HaltOf(c)
 	}
 	return c
 }

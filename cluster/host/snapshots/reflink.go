@@ -191,7 +191,7 @@ func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 		Verified: r.last.Time, Damage: r.last.Damage, Unreadable: unreadable,
 	}
 	if d.Suspect != "" && p.Damage == "" {
-		p.Damage = restorepoint.SourceDamage + ": " + d.Suspect
+		p.MarkSuspect(d.Suspect)
 	}
 	for _, text := range []*string{&p.UUID, &p.Cluster, &p.GuestState, &p.Damage, &p.Unreadable} {
 		*text = plain.Short(*text, damageMax)

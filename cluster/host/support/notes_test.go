@@ -2,6 +2,8 @@ package support
 
 import (
 	"encoding/json"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,5 +23,22 @@ func TestNotesInRecords(t *testing.T) {
 		if strings.Contains(got, "SECRET") || !strings.Contains(got, "kept") || !strings.Contains(got, "1.5s") || Log([]byte(got)) != got {
 			t.Errorf("%s\nbecomes %s", line, got)
 		}
+	}
+}
+
+// A sentence that introduces a note in other words would leak it into support bundles.
+func TestNotesInEverySentenceAreWithheld(t *testing.T) {
+	source, err := os.ReadFile("../../../internal/base/opinfo/table.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	clauses := regexp.MustCompile(`\[[^\]]*\{note\}`).FindAllString(string(source), -1)
+	for _, clause := range clauses {
+		if !noteInSentence.MatchString(clause) {
+			t.Errorf("noteInSentence does not match %q", clause)
+		}
+	}
+	if len(clauses) == 0 {
+		t.Error("no operation has a note")
 	}
 }

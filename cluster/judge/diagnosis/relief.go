@@ -18,6 +18,25 @@ const (
 	reliefAgainMax = 10 * time.Minute
 )
 
+// Trigger is the kind of reason for a move.
+type Trigger int
+
+// The values of Trigger.
+const (
+	NetworkDown Trigger = iota + 1
+	Maintenance
+	FailingMemory
+	DiskFull
+	SlowHost
+)
+
+// Reason says why a guest should leave its host. The zero value means that it should stay.
+type Reason struct {
+	Trigger Trigger
+	Cause   pact.Cause // "" for Maintenance, which is no fault
+	Why     string
+}
+
 // Condition is the state of a host, as far as it matters to guests.
 type Condition struct {
 	Networks map[string]Network
@@ -31,7 +50,7 @@ type Condition struct {
 	NoRoom map[string]string
 	Lacked map[string]bool
 	// Slow says, by guest, why it would run faster on its replica.
-	Slow map[string]string
+	Slow map[string]Reason
 	Free uint64 // bytes on the file system of its state directory
 }
 
@@ -67,32 +86,32 @@ func (c Condition) of(guest string) Condition {
 	return c
 }
 
-// betterOff returns why a guest would be better off there than here, or "". A guest never moves to a host on which one of its networks is worse.
+// betterOff returns why a guest would be better off there than here. A guest never moves to a host on which one of its networks is worse.
 // So at most one of two hosts is the better one, and no guest moves to and fro. A lost network is an outage and failing hardware only a warning:
 // a guest moves to failing hardware for the sake of a network. A host that is emptied is about to be switched off, which is worse than both.
-func betterOff(nets []pact.NetSpec, here, there Condition) string {
+func betterOff(nets []pact.NetSpec, here, there Condition) Reason {
 	if !open(here, there) {
-		return ""
+		return Reason{}
 	}
 	why := ""
 	for _, n := range nets {
 		is, would := here.Networks[n.Network()], there.Networks[n.Network()]
 		switch {
 		case rank(would.State) < rank(is.State):
-			return ""
+			return Reason{}
 		case is.State == fencing.Lost && would.State == fencing.Works && why == "":
 			why = fmt.Sprintf("the network %s is down here (%s: %s) and up there", n.Network(), is.Bridge, is.Reason)
 		}
 	}
 	switch {
 	case why != "":
-		return why
+		return Reason{NetworkDown, pact.CauseNetwork, why}
 	case here.Emptied != "":
-		return here.Emptied
-	case there.Failing == "":
-		return here.Failing
+		return Reason{Maintenance, "", here.Emptied}
+	case here.Failing != "" && there.Failing == "":
+		return Reason{FailingMemory, pact.CauseMemory, here.Failing}
 	}
-	return ""
+	return Reason{}
 }
 
 // open reports whether guests may move from here to there at all.
@@ -111,7 +130,7 @@ func rank(s fencing.Standing) int {
 // Move is a guest that should be switched over, and why.
 type Move struct {
 	Guest pact.Assignment
-	Why   string
+	Reason
 	// Outage says that the guest can't serve its clients here, and could there.
 	Outage bool
 }
@@ -123,10 +142,10 @@ func Judge(a pact.Assignment, here, there Condition) Move {
 		return Move{Guest: a}
 	}
 	why, full := betterOff(a.Spec.Connected(), from, to), roomier(a, from, to)
-	if cutOff := why != "" && why != from.Emptied && why != from.Failing; cutOff {
+	if why.Trigger == NetworkDown {
 		return Move{a, why, true}
 	}
-	return Move{a, cmp.Or(full, why, faster(a, from, to)), full != ""}
+	return Move{a, cmp.Or(full, why, faster(a, from, to)), full.Trigger == DiskFull}
 }
 
 // Relief decides which guests leave this host because it can't serve them, or soon can't.
@@ -174,20 +193,20 @@ func (r *Relief) Plan(now time.Duration, guests []pact.Assignment, here Conditio
 	return moves
 }
 
-// roomier returns why a guest would be better off there because its disk can't grow here, or "". A host that had no room for it a short while ago
+// roomier returns why a guest would be better off there because its disk can't grow here. A host that had no room for it a short while ago
 // is no better.
-func roomier(a pact.Assignment, here, there Condition) string {
+func roomier(a pact.Assignment, here, there Condition) Reason {
 	why := here.NoRoom[a.Guest]
 	if why == "" || there.Shut || there.Lacked[a.Guest] || there.Free < hostinfo.LittleRoom || losesNetwork(a, here, there) {
-		return ""
+		return Reason{}
 	}
-	return why + "; the other host has free space"
+	return Reason{DiskFull, pact.CauseDisk, why + "; the other host has free space"}
 }
 
-// faster returns why a guest should leave a slow host, or "". Every other reason for a move outweighs speed.
-func faster(a pact.Assignment, here, there Condition) string {
+// faster returns why a guest should leave a slow host. Every other reason for a move outweighs speed.
+func faster(a pact.Assignment, here, there Condition) Reason {
 	if there.Shut || there.Failing != "" || there.Lacked[a.Guest] || losesNetwork(a, here, there) {
-		return ""
+		return Reason{}
 	}
 	return here.Slow[a.Guest]
 }

@@ -51,15 +51,15 @@ func TestBetterOff(t *testing.T) {
 		"failing, and the other is a refuge":  {Condition{Failing: "old"}, Condition{Shut: true, Refuge: true}, ""},
 		"a sign is no reason to go to a sign": {Condition{Networks: nets(works, works), Failing: "old"}, Condition{Networks: nets(works, works), Failing: "old"}, ""},
 	} {
-		got := betterOff(twoNets, c.here, c.there)
+		got := betterOff(twoNets, c.here, c.there).Why
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, expected %q", name, got, c.want)
 		}
-		if got != "" && betterOff(twoNets, c.there, c.here) != "" {
+		if got != "" && betterOff(twoNets, c.there, c.here).Why != "" {
 			t.Errorf("%s: each host is better than the other", name)
 		}
 	}
-	if why := betterOff([]pact.NetSpec{{Bridge: "dmz"}}, Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, works)}); why != "" {
+	if why := betterOff([]pact.NetSpec{{Bridge: "dmz"}}, Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, works)}).Why; why != "" {
 		t.Errorf("a guest that does not use the network moves: %s", why)
 	}
 }
@@ -115,11 +115,11 @@ func TestBetterOffIsAnOrder(t *testing.T) {
 	moves := 0
 	for range 20_000 {
 		a, b := some(), some()
-		if betterOff(twoNets, a, b) == "" {
+		if betterOff(twoNets, a, b).Why == "" {
 			continue
 		}
 		moves++
-		if why := betterOff(twoNets, b, a); why != "" {
+		if why := betterOff(twoNets, b, a).Why; why != "" {
 			t.Fatalf("seed %d: there and back (%s): %+v %+v", seed, why, a, b)
 		}
 		for _, n := range twoNets {
@@ -186,7 +186,7 @@ func TestRoomier(t *testing.T) {
 		{"full here, and its network is lost there", full, func(c *Condition) { c.Networks = map[string]Network{"lan": {State: fencing.Lost}} }, false},
 	} {
 		here, there := host(c.here), host(c.there)
-		if why := roomier(a, here, there); (why != "") != c.moves {
+		if why := roomier(a, here, there).Why; (why != "") != c.moves {
 			t.Errorf("%s: %q", c.name, why)
 		}
 	}
@@ -194,15 +194,15 @@ func TestRoomier(t *testing.T) {
 
 func TestFaster(t *testing.T) {
 	a, works := pact.Assignment{Guest: "g", Spec: pact.Spec{Nets: twoNets}}, nets(fencing.Works, fencing.Works)
-	here := Condition{Networks: works, Slow: map[string]string{"g": "stalls"}}
-	if here.Well() || faster(a, here, Condition{Networks: works}) != "stalls" {
+	here := Condition{Networks: works, Slow: map[string]Reason{"g": {Why: "stalls"}}}
+	if here.Well() || faster(a, here, Condition{Networks: works}).Why != "stalls" {
 		t.Error("the guest stays on a slow host")
 	}
 	for _, there := range []Condition{
 		{Networks: nets(fencing.Works, fencing.Lost)}, {Networks: works, Shut: true}, {Networks: works, Failing: "memory"},
 		{Networks: works, Lacked: map[string]bool{"g": true}},
 	} {
-		if faster(a, here, there) != "" {
+		if faster(a, here, there).Why != "" {
 			t.Errorf("the guest moves to %+v", there)
 		}
 	}

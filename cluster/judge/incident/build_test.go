@@ -140,7 +140,7 @@ func TestEvacuations(t *testing.T) {
 	} {
 		s := newScene(t)
 		for n := range 20 {
-			s.decide(fmt.Sprint("g", n), pact.Command{Kind: pact.Switchover, Reason: Evacuation + why})
+			s.decide(fmt.Sprint("g", n), pact.Command{Kind: pact.Switchover, Reason: evacuationPrefix + why})
 			s.wait(20 * time.Minute) // large mirrored guests
 		}
 		if i := s.build(1)[0]; i.Cause != cause || i.Open() || !strings.Contains(i.Explanation, why) || !strings.HasSuffix(i.Impact, "and 15 more moved live to b.") {
@@ -151,7 +151,7 @@ func TestEvacuations(t *testing.T) {
 
 func TestEvacuationLastsWithTheFault(t *testing.T) {
 	s := newScene(t)
-	s.decide("ehr", pact.Command{Kind: pact.Switchover, Reason: Evacuation + "the network lan is down here"})
+	s.decide("ehr", pact.Command{Kind: pact.Switchover, Reason: evacuationPrefix + "the network lan is down here"})
 	a := s.guest("ehr")
 	a.Tenure = a.Term
 	for _, cutOff := range []bool{true, false} {
@@ -266,4 +266,20 @@ func FuzzBuild(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestCodesDecideWhateverTheWording(t *testing.T) {
+	was := &pact.Assignment{Mode: pact.Protected, Mirrored: true, Primary: pact.Party{Host: "a", Incarnation: 1}}
+	is := &pact.Assignment{Desired: pact.DesiredRunning}
+	for cause, want := range map[pact.Cause]Cause{pact.CauseNetwork: Network, pact.CauseStall: Stall, pact.CauseMemory: Memory, pact.CauseDisk: Disk, pact.CauseHost: HostFault} {
+		r := Record{Detail: change(&pact.Command{Kind: pact.Switchover, Evacuation: true, Cause: cause, Reason: "the network of a disk"}, was, is)}
+		if r.Effect != Evacuated || r.ownCause() != want {
+			t.Errorf("%s: %+v has the cause %s", cause, r.Detail, r.ownCause())
+		}
+	}
+	for cause, delayed := range map[pact.Cause]bool{pact.CauseStreamEnded: false, pact.CauseNoStream: true} {
+		if d := change(&pact.Command{Kind: pact.Promote, Cause: cause, Reason: "the stream ended"}, was, is); (d.DelayMS > 0) != delayed {
+			t.Errorf("%s: %+v", cause, d)
+		}
+	}
 }

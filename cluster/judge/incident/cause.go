@@ -3,10 +3,10 @@ package incident
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -28,16 +28,8 @@ type diagnosis struct {
 
 func (d *diagnosis) rank() int { return map[Cause]int{Unknown: -2, Unreachable: -1}[d.cause] }
 
-// parts finds the failing part in the reason that a host gave. Raft's commands carry only that text, also those of earlier versions.
-var parts = []struct {
-	cause Cause
-	text  *regexp.Regexp
-}{
-	{Network, regexp.MustCompile(`^the network `)},
-	{Stall, regexp.MustCompile(`^the host stalls `)},
-	{Memory, regexp.MustCompile(`memory (error|module)`)},
-	{Disk, regexp.MustCompile(`\bdisks?\b|free space`)},
-}
+// reportedCauses maps the codes that hosts report. Any other is a HostFault.
+var reportedCauses = map[pact.Cause]Cause{pact.CauseNetwork: Network, pact.CauseStall: Stall, pact.CauseMemory: Memory, pact.CauseDisk: Disk}
 
 // ownCause is what a record says by itself.
 func (r *Record) ownCause() Cause {
@@ -51,12 +43,7 @@ func (r *Record) ownCause() Cause {
 	case !r.Reported:
 		return Unknown
 	}
-	for _, p := range parts {
-		if p.text.MatchString(r.Reason) {
-			return p.cause
-		}
-	}
-	return HostFault
+	return cmp.Or(reportedCauses[cmp.Or(r.Cause, CauseOfText(r.Reason))], HostFault)
 }
 
 // advice has the title and the action for each cause. HOST and GUEST stand for the names.

@@ -52,9 +52,10 @@ func Matters(e audit.Event) bool {
 
 // Detail is that of a marked event. Each mark uses some of the fields.
 type Detail struct {
-	Mark    Mark   `json:"incident"`
-	Reason  string `json:"reason,omitempty"`
-	Process string `json:"process,omitempty"` // that lost the guest, or ended
+	Mark    Mark       `json:"incident"`
+	Reason  string     `json:"reason,omitempty"`
+	Cause   pact.Cause `json:"reported_cause,omitempty"` // the code for a Reported Reason
+	Process string     `json:"process,omitempty"`        // that lost the guest, or ended
 	// Target is the host that the event is about, if that is not the one that recorded it.
 	Target string `json:"target,omitempty"`
 

@@ -8,8 +8,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pact"
 )
 
-// Evacuation begins the reason of a switchover or handover that a fault has caused. Without it they are planned.
-const Evacuation = "evacuation: "
+// AsEvacuation marks a move as the result of a fault, which makes it an incident.
+func AsEvacuation(c pact.Command, cause pact.Cause, why string) pact.Command {
+	c.Evacuation, c.Cause, c.Reason = true, cause, pact.ShortReason(evacuationPrefix+why)
+	return c
+}
 
 // together is how far apart the effects of one sudden fault may be.
 const together = 30 * time.Second
@@ -96,8 +99,8 @@ func (t *Tracker) release(host string, since time.Time) (records []Record) {
 
 // change describes a decision. It has no Effect if the decision was planned.
 func change(c *pact.Command, was, is *pact.Assignment) Detail {
-	reason, evacuation := strings.CutPrefix(c.Reason, Evacuation)
-	d := Detail{Mark: MarkChange, Reason: pact.ShortReason(reason), Process: was.Primary.String(), To: is.Primary.Host}
+	cause, evacuation := classify(c)
+	d := Detail{Mark: MarkChange, Reason: pact.ShortReason(strings.TrimPrefix(c.Reason, evacuationPrefix)), Process: was.Primary.String(), To: is.Primary.Host}
 	handover := c.Planned || strings.HasSuffix(c.ID, "-h") // until level 5, only its ID shows it
 	switch {
 	case !was.Runs() || is.Desired != pact.DesiredRunning:
@@ -107,13 +110,16 @@ func change(c *pact.Command, was, is *pact.Assignment) Detail {
 		if d.Effect, d.Reported = Continued, c.Kind == pact.Surrender; was.Mirrored {
 			d.Effect = Restarted
 		}
-		if was.Mirrored && !d.Reported && !strings.HasPrefix(reason, "the stream ended") {
+		if was.Mirrored && !d.Reported && cause != pact.CauseStreamEnded {
 			d.DelayMS = was.Spec.RestartDelay().Milliseconds()
 		}
 	case c.Kind == pact.Start:
 		d.Effect, d.Rewound, d.Reason = Restarted, is.Rewound == is.Term, ""
 	case c.Kind == pact.GoSolo && was.Mode == pact.Protected:
 		d.Effect, d.Process = ReplicaLost, was.Replica.String()
+	}
+	if d.Reported {
+		d.Cause = cause
 	}
 	return d
 }

@@ -56,9 +56,9 @@ func TestAdmit(t *testing.T) {
 	}{
 		"finished work":                        {Facts{GuestRuns: true, Status: link.Status{Backup: &link.Backup{Done: true}}, Jobs: []hostinfo.DiskJob{{Guest: "g", Done: true}}}, Backup, "[] <nil>"},
 		"a snapshot is not also a backup":      {Facts{GuestRuns: true, Status: copying, Jobs: job(hostinfo.JobSnapshot, "g", "")}, Stop, "[the stop aborts the snapshot on b]"},
-		"a snapshot holds the fork":            {Facts{GuestRuns: true, Jobs: job(hostinfo.JobSnapshot, "g", hostinfo.StepCopyMemory)}, Drill, "`pollux guest cancel g`"},
+		"a snapshot holds the fork":            {Facts{GuestRuns: true, Jobs: job(hostinfo.JobSnapshot, "g", "copies the memory")}, Drill, "`pollux guest cancel g`"},
 		"a clone is cancelled by its own name": {Facts{GuestRuns: true, Status: copying, Jobs: job(hostinfo.JobClone, "new", "")}, Backup, "`pollux guest cancel new`"},
-		"a clone has finished reading":         {Facts{GuestRuns: true, Jobs: job(hostinfo.JobClone, "new", hostinfo.StepWriteDisks)}, Backup, "[] <nil>"},
+		"a clone has finished reading":         {Facts{GuestRuns: true, Jobs: job(hostinfo.JobClone, "new", "writes the disks")}, Backup, "[] <nil>"},
 		"a restore under another name":         {Facts{Jobs: job(hostinfo.JobRestore, "new", "")}, Start, "[] <nil>"},
 		"a restore after the primary was lost": {Facts{GuestRuns: true, Jobs: job(hostinfo.JobRestore, "g", "")}, Start, "a restore of g is in progress on b"},
 		"a manual backup":                      {Facts{Jobs: job(hostinfo.JobBackup, "g", "")}, Start, "wait for the backup on b] <nil>"},

@@ -59,9 +59,9 @@ func (f Facts) classify(j hostinfo.DiskJob) (Operation, bool) {
 	case j.Done:
 		return "", false
 	case j.Guest != f.Guest:
-		reads := !f.GuestRuns || f.copying() && j.Step != hostinfo.StepWriteDisks
+		reads := !f.GuestRuns || f.copying() && !j.In(hostinfo.WriteDisks)
 		return Clone, j.Of == f.Guest && j.Kind == hostinfo.JobClone && !j.Final && reads
-	case j.Kind == hostinfo.JobSnapshot && j.Step == hostinfo.StepCopyMemory && f.GuestRuns:
+	case j.Kind == hostinfo.JobSnapshot && j.In(hostinfo.CopyMemory) && f.GuestRuns:
 		return MemorySnapshot, true
 	case j.Kind == hostinfo.JobSnapshot:
 		return Snapshot, true

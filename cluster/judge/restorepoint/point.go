@@ -85,6 +85,8 @@ type Point struct {
 	Verified     time.Time `json:"verified,omitzero"`
 	Damage       string    `json:"damage,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`
+	// FromDamaged says that Damage is that of the disks from which the point was made. See Suspect.
+	FromDamaged bool `json:"from_damaged,omitempty"`
 	// Unmounted says that the named storage with a snapshot's files is not mounted.
 	Unmounted bool `json:"unmounted,omitempty"`
 	// Unreadable is the error of its storage. It stays until a verification succeeds.
@@ -143,7 +145,12 @@ func (p Point) WithStatus(reachable func(host string) bool) Point {
 const SourceDamage = "it was made from damaged data"
 
 // Suspect reports whether the point is an intact copy of damaged disks. A new full backup would be no better.
-func (p Point) Suspect() bool { return strings.HasPrefix(p.Damage, SourceDamage) }
+func (p Point) Suspect() bool {
+	return p.Damage != "" && p.FromDamaged || strings.HasPrefix(p.Damage, "it was made from damaged data") // stored before level 6
+}
+
+// MarkSuspect records that an otherwise good point was made from damaged disks.
+func (p *Point) MarkSuspect(why string) { p.Damage, p.FromDamaged = SourceDamage+": "+why, true }
 
 // Location says where the point is stored.
 func (p Point) Location() string {

@@ -74,7 +74,7 @@ func (s Scan) Apply(listed []Point, now time.Time) []Point {
 			listed[i] = p.seen(f, s.Host, now)
 			delete(found, at)
 		case exists && here && f.Time.IsZero(): // no header is readable, so its ID is unknown
-			listed[i].Damage = f.Damage
+			listed[i].Damage, listed[i].FromDamaged = f.Damage, f.FromDamaged
 			delete(found, at)
 		case here:
 			listed[i] = p.without(s.Host, now)
@@ -109,7 +109,9 @@ func (p Point) seen(f Point, host string, now time.Time) Point {
 	if f.Recorded = f.Verified; p.outdates(f.Recorded) {
 		f.Verified = p.Verified
 		if !p.Verified.IsZero() {
-			f.Damage = cmp.Or(f.Damage, p.Damage)
+			if f.Damage == "" {
+				f.Damage, f.FromDamaged = p.Damage, p.FromDamaged
+			}
 		}
 	}
 	return f

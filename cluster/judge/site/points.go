@@ -46,7 +46,7 @@ func (s *Site) Mirror(guest string, listed, reported []restorepoint.Point) []res
 	for _, p := range reported[max(0, len(reported)-maxListed):] {
 		listed = append(listed, restorepoint.Point{
 			ID: id(p.ID), Parent: id(p.Parent), Kind: restorepoint.SiteCopy, Guest: guest, Site: s.Name, Offsite: true, UUID: p.UUID,
-			Capture: p.Capture, Hardware: p.Hardware, Directory: p.Directory, Number: p.Number, Bytes: p.Bytes, Verified: p.Verified, Damage: p.Damage,
+			Capture: p.Capture, Hardware: p.Hardware, Directory: p.Directory, Number: p.Number, Bytes: p.Bytes, Verified: p.Verified, Damage: p.Damage, FromDamaged: p.FromDamaged,
 			Encrypted: p.Encrypted,
 		})
 	}

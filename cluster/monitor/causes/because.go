@@ -62,13 +62,15 @@ func (e *explainer) alarm(a *alarms.Alarm) string {
 		return e.ids[about{alarms.NetLost, a.Host, a.Subject}]
 	case alarms.GuestWaits:
 		for _, f := range e.hosts[a.Host].FileSystems {
-			if !slices.ContainsFunc(f.For, func(use string) bool { return a.Subject == "room of "+strings.TrimPrefix(use, "guest ") }) {
+			if !slices.ContainsFunc(f.For, func(use string) bool {
+				return a.Subject == alarms.WaitingGuestSubject(strings.TrimPrefix(use, "guest "))
+			}) {
 				continue
 			}
 			if slices.Contains(f.For, "state_dir") {
-				return cmp.Or(e.ids[about{code: alarms.StateRoomShort, host: a.Host}], e.ids[about{alarms.RoomShort, a.Host, "room in " + f.Path}])
+				return cmp.Or(e.ids[about{code: alarms.StateRoomShort, host: a.Host}], e.ids[about{alarms.RoomShort, a.Host, alarms.FileSystemSubject(f.Path)}])
 			}
-			return e.ids[about{alarms.RoomShort, a.Host, "room in " + f.Path}]
+			return e.ids[about{alarms.RoomShort, a.Host, alarms.FileSystemSubject(f.Path)}]
 		}
 	}
 	return ""

@@ -21,26 +21,37 @@ var confinementNeeds = []struct{ measure, need string }{
 	{link.Limits, "raise the limits of the daemon's unit to the values in its log"},
 }
 
+// sandboxGaps returns the gaps that a process reports. Until level 6: it may report them only as text.
+func sandboxGaps(s link.Status) (gaps []link.SandboxGap) {
+	text, partial := strings.CutPrefix(s.Confinement, "partial: ")
+	if len(s.SandboxGaps) > 0 || !partial {
+		return s.SandboxGaps
+	}
+	for _, n := range confinementNeeds {
+		if strings.Contains(text, n.measure+" (") {
+			gaps = append(gaps, link.SandboxGap{Measure: n.measure, Cgo: strings.Contains(text, "built with cgo")})
+		}
+	}
+	return gaps
+}
+
 // confinedInPart says that a guest's process could not be shut in as it should be, and what to do; "": it could, the configuration does not want
 // it, or spares what is missing.
 func confinedInPart(s link.Status, spared []string) string {
-	gaps, inPart := strings.CutPrefix(s.Confinement, link.ConfinedInPart)
-	if !inPart {
-		return ""
-	}
+	gaps := sandboxGaps(s)
 	var missing, needs []string
 	for _, n := range confinementNeeds {
-		if strings.Contains(gaps, n.measure+" (") && !slices.Contains(spared, n.measure) {
+		if slices.ContainsFunc(gaps, func(g link.SandboxGap) bool { return g.Measure == n.measure }) && !slices.Contains(spared, n.measure) {
 			missing, needs = append(missing, fmt.Sprintf("%q", n.measure)), append(needs, n.need)
 		}
 	}
 	if len(missing) == 0 {
 		return ""
 	}
-	if strings.Contains(gaps, "built with cgo") {
+	if slices.ContainsFunc(gaps, func(g link.SandboxGap) bool { return g.Cgo }) {
 		needs = slices.Insert(needs, 0, "install a pollux that was built with CGO_ENABLED=0")
 	}
 	return fmt.Sprintf("the process of guest %s is only partly sandboxed, so an attacker who escapes the guest can reach more of this host than intended: %s. "+
 		"To fix this for new processes: %s. If this host can't support it, set without = [%s] under [dataplane] in its configuration",
-		s.Guest, plain.Short(gaps, gapsMax), strings.Join(needs, "; "), strings.Join(missing, ", "))
+		s.Guest, plain.Short(strings.TrimPrefix(s.Confinement, link.ConfinedInPart), gapsMax), strings.Join(needs, "; "), strings.Join(missing, ", "))
 }

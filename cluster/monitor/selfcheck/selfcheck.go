@@ -144,7 +144,7 @@ func (c *Check) look() []alarms.Trouble {
 	}
 	for _, f := range c.p.Monitor.FileSystems() {
 		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // whoever is asked tells of that
-			add(alarms.RoomShort, "room in "+f.Path, f.Trouble())
+			add(alarms.RoomShort, alarms.FileSystemSubject(f.Path), f.Trouble())
 		}
 	}
 	for _, p := range c.p.Keepers.Processes() {
@@ -154,7 +154,7 @@ func (c *Check) look() []alarms.Trouble {
 		if said.LogTrouble != "" {
 			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, can't be written: %s", p.Guest, p.LogPath(), said.LogTrouble))
 		}
-		add(alarms.GuestWaits, "room of "+p.Guest, diagnosis.NoRoom(said))
+		add(alarms.GuestWaits, alarms.WaitingGuestSubject(p.Guest), diagnosis.NoRoom(said))
 	}
 	return seen
 }

@@ -31,8 +31,22 @@ func Errorf(format string, args ...any) error {
 
 // NoMember is the error for a member that the cluster does not have.
 func NoMember(name string) error {
-	return fmt.Errorf("%w: %q is not a member of the cluster", ErrRefused, name)
+	return &UnknownName{Member: name, Err: fmt.Errorf("%w: %q is not a member of the cluster", ErrRefused, name)}
 }
+
+// NoGuest is the error for a guest that the cluster does not have. It wraps ErrNoGuest.
+func NoGuest(name string) error {
+	return &UnknownName{Guest: name, Err: fmt.Errorf("%w: %q", ErrNoGuest, name)}
+}
+
+// UnknownName is an error about a guest or a member that does not exist.
+type UnknownName struct {
+	Guest, Member string // one of them is set
+	Err           error
+}
+
+func (e *UnknownName) Error() string { return e.Err.Error() }
+func (e *UnknownName) Unwrap() error { return e.Err }
 
 // Behind is the error of a host that does not know yet what an order of another member rests on.
 func Behind(err error) error {

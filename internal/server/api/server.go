@@ -215,7 +215,11 @@ func explain(err error) *console.Error {
 	case errors.Is(err, refusal.ErrUnreachable), errors.Is(err, wire.ErrNotSent):
 		code = console.CodeUnavailable
 	}
-	return &console.Error{Code: code, Message: err.Error(), Field: refusal.Field(err)}
+	answer := &console.Error{Code: code, Message: err.Error(), Field: refusal.Field(err)}
+	if unknown, is := errors.AsType[*refusal.UnknownName](err); is {
+		answer.UnknownGuest, answer.UnknownMember = unknown.Guest, unknown.Member
+	}
+	return answer
 }
 
 func read[T any](r *http.Request) (T, error) {

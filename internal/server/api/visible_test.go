@@ -104,7 +104,8 @@ var seen = map[string]string{
 		link.Comparison: Outcome Reason
 		link.Dump: Error Path
 		link.Fact: Cause Host Kind Text
-		link.Freeze: Why
+		link.Freeze: FullBackup Why
+		link.SandboxGap: Measure
 		link.Link: Address Detail State
 		link.Lockstep: Differed State Why
 		link.Plugging: Held Stuck
@@ -140,7 +141,7 @@ var seen = map[string]string{
 		hostinfo.Encryption: Unreachable Warnings
 		hostinfo.EncryptionKey: ID MissingOn
 		restorepoint.Capture: Cluster GuestState
-		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Step
+		hostinfo.DiskJob: Directory Error Guest Host ID Kind Of Phase Step
 		hostinfo.Storage: Host ID Name Path Problem
 		hostinfo.Volume: Path
 		hostinfo.GuestStorage: Guest

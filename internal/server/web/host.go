@@ -62,7 +62,7 @@ func lookHost(v *visit) (*view, error) {
 			}
 		}
 	}
-	if m.State != m.Role && strings.Contains(m.State, "not responding") {
+	if m.member.State != "alive" {
 		o.Heading, o.Tone = fmt.Sprintf("%s is not responding", name), act
 	}
 	for _, r := range rows {

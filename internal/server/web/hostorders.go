@@ -82,9 +82,9 @@ var ofMachines = about[*station]{
 			})},
 		{ID: "off", requires: "a fence device", Group: machineGroup, Title: "Power off (fence)", Typed: true, Notice: "Cuts the power of %[1]s through its fence device. Guests running solo there are down until they are started elsewhere.",
 			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
-			Fields: []field[*station]{{Name: "counted", Label: "If guests depend on it", Choices: []string{"it stays on", "it is switched off all the same"}}},
+			Fields: []field[*station]{{Name: "counted", Label: "If guests depend on it", Choices: []string{"it stays on", evenPrimary}}},
 			call: bind(api.TestFence, func(s *station, q *formValues) console.FenceTestRequest {
-				return console.FenceTestRequest{Host: s.Name, Off: true, EvenPrimary: q.Get("counted") == "it is switched off all the same", Confirm: s.Name}
+				return console.FenceTestRequest{Host: s.Name, Off: true, EvenPrimary: q.Get("counted") == evenPrimary, Confirm: s.Name}
 			})},
 		{ID: "remove", Group: machineGroup, Title: "Remove from cluster", Typed: true, gone: true, checked: true, foresee: consequences,
 			Notice: "Permanently removes %[1]s. It can only rejoin as a new member. Guests are not affected: the request is refused while a guest needs this member.",
@@ -139,3 +139,6 @@ func replaced(s *station, said json.RawMessage) (*view, string, error) {
 	}
 	return &view{Heading: s.Name + " is still a member", Lead: r.Problem + ". Fix this, then try again.", Tone: careful}, strings.Join(append(lines, "Not complete yet."), "\n"), nil
 }
+
+// evenPrimary is the choice to power off a host on which guests depend.
+const evenPrimary = "it is switched off all the same"

@@ -15,6 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/audit/words"
 	"github.com/pollux-ha/pollux/cluster/seal"
+	"github.com/pollux-ha/pollux/internal/base/opinfo"
 	"github.com/pollux-ha/pollux/internal/base/plain"
 )
 
@@ -158,7 +159,7 @@ func (e *Event) meaning() (is code, particular []code) {
 		return userAuthentication, []code{logout, own}
 	case e.Kind == audit.Access && what == "join":
 		return securityAlert, []code{nodeAuthentication, own}
-	case ordered && strings.Contains(what, "a user"):
+	case ordered && opinfo.Of(what).Is(opinfo.Users):
 		return securityAlert, []code{userChanged, own}
 	case ordered, e.Kind == audit.Access, e.Kind == audit.GuestViewed, e.Kind == audit.GuestDump:
 		return securityAlert, []code{restrictedFunction, own}

@@ -56,7 +56,8 @@ func movedAfterDamage(before, now *console.Guest) (bool, error) {
 			continue
 		}
 		for _, f := range append([]link.Fact{{Text: p.Status.Detail}}, p.Status.Facts...) {
-			if why, refused := strings.CutPrefix(f.Text, link.OrderDamage+": "); refused {
+			why, prefixed := strings.CutPrefix(f.Text, link.OrderDamage+": ") // until level 6: a process may give no Cause
+			if f.Cause == link.DamageRefused || prefixed {
 				return false, fmt.Errorf("%w on %s: %s", errNotHere, p.Host, why)
 			}
 		}

@@ -102,6 +102,8 @@ type Left struct {
 	Why  string `json:"why"`
 	// Action says that the user has to do something about it.
 	Action bool `json:"action,omitempty"`
+	// TPM marks the note about the VM's TPM.
+	TPM bool `json:"-"`
 }
 
 // ErrDescription says that a description can't be understood.
@@ -254,11 +256,16 @@ func choose(all []*element, wanted string, name func(*element) string) (*element
 }
 
 func (d *Domain) leave(what, why string, a ...any) {
+	d.note(Left{What: what, Why: fmt.Sprintf(why, a...)})
+}
+
+func (d *Domain) note(l Left) {
 	if len(d.Left) == maxLeft {
 		d.more++
 		return
 	}
-	d.Left = append(d.Left, Left{What: short(what), Why: fmt.Sprintf(why, a...)})
+	l.What = short(l.What)
+	d.Left = append(d.Left, l)
 }
 
 // short bounds what a description says of itself. The cut never leaves half a character.

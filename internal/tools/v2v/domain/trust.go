@@ -23,11 +23,8 @@ func (d *Domain) libvirtSecureBoot(os *element) {
 	}
 }
 
-// NewTPM is what Left says of a TPM.
-const NewTPM = "the guest gets a new, empty TPM: suspend BitLocker before migrating, or have the recovery key ready"
-
 // newTPM notes that the machine has a TPM, which the description calls so.
 func (d *Domain) newTPM(name string) {
 	d.TPM = true
-	d.leave(name, NewTPM)
+	d.note(Left{What: name, Why: "the guest gets a new, empty TPM: suspend BitLocker before migrating, or have the recovery key ready", TPM: true})
 }
