@@ -307,3 +307,17 @@ func TestSigned(t *testing.T) {
 		t.Error("a user without a key has signed")
 	}
 }
+
+func TestTheSecondOfTwoMutualRemovalsIsRefused(t *testing.T) {
+	var table Table
+	_, ada := NewToken("", "ada", Administrator, 1)
+	_, bob := NewToken("", "bob", Administrator, 1)
+	for _, c := range []Change{{Add: &ada}, {Add: &bob}, {Remove: &bob, Remaining: []string{ada.Origin()}}} {
+		if refused := table.Apply(c); refused != "" {
+			t.Fatal(refused)
+		}
+	}
+	if table.Apply(Change{Remove: &ada, Remaining: []string{bob.Origin()}}) == "" || len(table.List()) != 1 {
+		t.Errorf("remaining: %+v", table.List())
+	}
+}

@@ -66,7 +66,7 @@ func TestHardwareRevision(t *testing.T) {
 			t.Errorf("an outdated change was applied after %+v", h)
 		}
 		current := a.HardwareRevision()
-		if a.Term++; a.Plugged().HardwareRevision() != current {
+		if a.Term++; a.Plugged().Outdated(current) {
 			t.Errorf("a failover or hot plug changed the revision after %+v", h)
 		}
 	}

@@ -22,6 +22,11 @@ func (a Assignment) HardwareRevision() string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(text, a.Created)))
 }
 
+// Outdated reports that a hardware revision is given and is not the current one.
+func (a Assignment) Outdated(revision string) bool {
+	return revision != "" && revision != a.HardwareRevision()
+}
+
 // Revision identifies the present value of the setting that commands of a kind replace. Every version must compute the same value.
 func (a Assignment) Revision(k Kind) string {
 	var value any
@@ -67,10 +72,10 @@ func (c Command) Level() int {
 // checkRevision refuses a command that is based on an earlier value of its setting.
 func (a Assignment) checkRevision(c Command) (refused string) {
 	switch {
-	case c.Revision == "" || c.Revision == a.Revision(c.Kind):
-		return ""
-	case c.Kind == SetHardware:
+	case c.Kind == SetHardware && a.Outdated(c.Revision):
 		return "the guest's hardware was changed meanwhile"
+	case c.Revision != "" && c.Revision != a.Revision(c.Kind):
+		return "the setting was changed meanwhile"
 	}
-	return "the setting was changed meanwhile"
+	return ""
 }

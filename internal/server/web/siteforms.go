@@ -85,7 +85,7 @@ func sendBody(t console.Site, q *formValues) console.SetSiteRequest {
 
 func acceptBody(t console.Site, q *formValues) console.SetSiteRequest {
 	r := siteBody(t, q)
-	r.AllowDeletion, r.KeepToken = q.Get("allow-deletion") == "Allow", q.Get("renew") == keepToken
+	r.AllowDeletion, r.KeepToken = q.Get("allow-deletion") == "Allow", t.Name != "" && q.Get("renew") != newToken
 	r.From = &console.SiteFrom{
 		Directory: q.text("directory"), QuotaBytes: int64(q.number("quota", 1<<30)), KeepSeconds: int64(q.number("days", 24*3600)),
 		Calendar: calendarOf(q), LockSeconds: lockOf(q), ReuseDisks: q.Get("reuse-disks") == "yes", ReuseBackups: q.text("reuse-backups"),

@@ -26,6 +26,11 @@
           - "'6 * 7' in hostvars.template.pollux_guest.note"
     - pollux.cluster.maintenance: {host: a, state: absent}
     - pollux.cluster.snapshot: {guest: template, name: before, state: absent}
+    - pollux.cluster.backup_plan: {guest: g, keep_yearly: 0, allow_deletion: true}
+    - name: The rule was cleared, and the rest has stayed
+      pollux.cluster.backup_plan: {guest: g, keep_yearly: 0, keep: 3}
+      register: again
+      failed_when: again is changed or again is failed
     - pollux.cluster.backup_plan: {guest: g, state: absent}
     - pollux.cluster.guest: {name: g, state: stopped, cpus: 3}
     - pollux.cluster.guest: {name: copy, state: absent}
