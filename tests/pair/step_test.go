@@ -31,7 +31,7 @@ var modelled = map[string]func(p, r *process){
 	"a switchover is ordered":            func(p, _ *process) { p.switchover() },
 	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault(pact.CauseHost, "a fault") },
 	"the replica is shed":                func(p, _ *process) { p.roles.Engine().Release() },
-	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff("by itself") },
+	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff(pact.CausePoweroff, "by itself") },
 	"the guest is killed":                func(p, _ *process) { p.roles.Engine().Kill("by order") },
 	"a page of the primary's is damaged": func(p, _ *process) { p.m.hurt(0) },
 	"a page of the replica's is damaged": func(_, r *process) { r.m.lose(0) },
