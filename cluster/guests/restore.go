@@ -182,9 +182,25 @@ func (r *Restores) planNew(p *Plan, w Wish) error {
 		return fmt.Errorf("the disks are on %s, which must be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
 	}
 	n := restores.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
-	s, err := p.Found.Spec(n, func(guest string) bool { _, exists := r.p.Node.Guest(guest); return exists })
+	s, err := p.Found.Spec(n, func(guest string) bool { return NewRegister(r.p).CheckStartAfter(p.Guest, []string{guest}) == nil })
+	if err == nil && n.Same {
+		r.planStartOrder(p, s)
+	}
 	p.Spec = &s
 	return err
+}
+
+// planStartOrder keeps the start order of a recreated guest, also where it names guests that are restored later.
+func (r *Restores) planStartOrder(p *Plan, s pact.Spec) {
+	for _, guest := range p.Found.Description.Spec.StartAfter {
+		if _, exists := r.p.Node.Guest(guest); exists && !slices.Contains(s.StartAfter, guest) || guest == p.Guest {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("it no longer starts after %s, which now starts after it", plain.Shell(guest)))
+			continue
+		} else if err := r.p.Node.CheckLevel(pact.AnyOrderLevel); err != nil && !exists { // until level 6
+			p.Warnings = append(p.Warnings, fmt.Sprintf("it starts after %s only if that is restored first: %v", plain.Shell(guest), err))
+		}
+		p.StartAfter = append(p.StartAfter, guest)
+	}
 }
 
 // newHosts are as many hosts as a guest had: the one with its disks, those of its own that this cluster has, and others.

@@ -30,7 +30,11 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 	if err := cmd.Spec.check(); err != nil {
 		return refuse("%v", err)
 	}
-	if why := s.mayFollow(cmd.Guest, cmd.Spec.StartAfter); why != "" {
+	after := cmd.Spec.StartAfter
+	if r := cmd.Restoration; r != nil && r.AnyOrder {
+		after = slices.DeleteFunc(slices.Clone(after), func(name string) bool { return s.guests[name] == nil && name != cmd.Guest })
+	}
+	if why := s.mayFollow(cmd.Guest, after); why != "" {
 		return refuse("%s", why)
 	}
 	desired := cmd.Desired

@@ -47,3 +47,6 @@ func (h Halt) Text() string {
 	}
 	return "powered itself off"
 }
+
+// StoppedByOperator reports whether the guest is meant to stay off. One that has powered itself off or crashed is not.
+func (a Assignment) StoppedByOperator() bool { return a.Desired == DesiredStopped && a.Halted == "" }

@@ -16,7 +16,12 @@ type Restoration struct {
 	Isolated bool `json:"isolated,omitempty"`
 	// MemoryOf says that the host has a memory that goes with the disks, and of which machine. The guest is suspended there then.
 	MemoryOf *Spec `json:"memory_of,omitempty"`
+	// AnyOrder lets a new guest start after guests that do not exist yet.
+	AnyOrder bool `json:"any_order,omitempty" level:"6"`
 }
+
+// AnyOrderLevel is the cluster level of Restoration.AnyOrder.
+const AnyOrderLevel = 6
 
 // Restored is a restore that was decided. Its host learns by it that its disks are wanted, however long it was away.
 type Restored struct {

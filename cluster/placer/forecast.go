@@ -149,7 +149,7 @@ func (s *Placer) Elsewhere(ctx context.Context, host string) func(guest string) 
 
 // Instead says for one guest after the other which host it gets where one is replaced by another. A fixed guest gets that other one.
 func (s *Placer) Instead(ctx context.Context, old, by string) func(guest string) string {
-	if len(s.p.Node.Documents(RuleKind)) == 0 {
+	if len(s.p.Node.Documents(placement.RuleKind)) == 0 {
 		return func(string) string { return by }
 	}
 	pool, err := s.pool(s.look(ctx))

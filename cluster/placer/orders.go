@@ -67,7 +67,7 @@ func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
 
 // SetRule puts a guest into the pool, or changes its rule. Without one its hosts are fixed as they are.
 func (s *Placer) SetRule(ctx context.Context, a pact.Assignment, r *placement.Rule, operator string) error {
-	old, was := s.p.Node.Document(RuleKind, a.Guest), s.Rule(&a)
+	old, was := s.p.Node.Document(placement.RuleKind, a.Guest), s.Rule(&a)
 	if reflect.DeepEqual(was, r) {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *Placer) SetRule(ctx context.Context, a pact.Assignment, r *placement.Ru
 	if r == nil {
 		return s.p.Node.Post(ctx, old, nil, operators.Name(operator))
 	}
-	return s.p.Node.Post(ctx, old, ruled{Created: a.Created, Rule: r}, operators.Name(operator))
+	return s.p.Node.Post(ctx, old, placement.PostedRule{Created: a.Created, Rule: r}, operators.Name(operator))
 }
 
 func words(r *placement.Rule) string {
@@ -89,7 +89,7 @@ func words(r *placement.Rule) string {
 
 // Forget removes the rule of a guest that was deleted.
 func (s *Placer) Forget(ctx context.Context, guest string) error {
-	if old := s.p.Node.Document(RuleKind, guest); old.Version != 0 {
+	if old := s.p.Node.Document(placement.RuleKind, guest); old.Version != 0 {
 		return s.p.Node.Post(ctx, old, nil, "")
 	}
 	return nil

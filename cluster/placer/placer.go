@@ -37,9 +37,8 @@ import (
 // Actor is who has ordered a step, in the event log.
 const Actor = "placement"
 
-// RuleKind and Kind are the documents of the board: a rule under each guest's name, and two of the placer's own.
+// Kind is that of the placer's own two documents on the board.
 const (
-	RuleKind     = "placement"
 	Kind         = "placer"
 	SettingsName = "settings"
 	turnName     = "turn"
@@ -81,16 +80,15 @@ type Placer struct {
 // New makes a Placer.
 func New(p Parts) *Placer { return &Placer{p: p, began: time.Now(), rules: map[string]ruled{}} }
 
-// ruled is the body of a rule's document.
+// ruled is a cached rule.
 type ruled struct {
-	Created uint64          `json:"created"` // of the guest: a later one of its name has nothing to do with it
-	Rule    *placement.Rule `json:"rule"`
+	placement.PostedRule
 	version uint64
 }
 
 // Rule is that of a guest of the pool; nil: its hosts are fixed. It is shared: nobody may change it.
 func (s *Placer) Rule(a *pact.Assignment) *placement.Rule {
-	d := s.p.Node.Document(RuleKind, a.Guest)
+	d := s.p.Node.Document(placement.RuleKind, a.Guest)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.rules[a.Guest]

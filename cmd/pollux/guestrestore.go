@@ -65,8 +65,8 @@ func (p *program) guestRestoreCommand() *cobra.Command {
 from "pollux guest restore-points", with --at, or with --from. If it cannot be restored, the command fails and names the
 next older point. The replaced disks are kept for a day as an undo point.
 
-If guest NAME does not exist, it is recreated from the backup with its original UUID and MAC addresses. With --as, a new
-guest with its own identity is created alongside the original.`,
+If guest NAME does not exist, it is recreated from the backup with its original UUID, MAC addresses and settings. With
+--as, a new guest with its own identity, and without tags or schedules, is created alongside the original.`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {

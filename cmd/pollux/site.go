@@ -248,8 +248,8 @@ func (p *program) siteTakeoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "takeover NAME --bridge THERE=HERE", Short: "Start the guests of a lost site here (site failover)",
-		Long: `A site failover restores another site's guests from their newest site copies and starts them in start order. Run it on
-the host that stores the copies.
+		Long: `A site failover restores another site's guests from their newest site copies and starts them in start order. Guests that
+an operator had stopped stay stopped, except in a failback. Run it on the host that stores the copies.
 
 The command first shows each guest's data loss and prompts you to confirm that the site is powered off. Further copies
 from that site are then rejected. Guests that already exist here are skipped, so you can run the command again to finish

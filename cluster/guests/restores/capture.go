@@ -135,7 +135,7 @@ func (c *capture) confirm(ctx context.Context, epoch uint64) error {
 	} else if c.freeze != nil && c.freeze.err != nil {
 		c.set.Warnings = []string{"the file systems were not frozen: " + plain.Short(c.freeze.err.Error(), MaxNote)}
 	}
-	about := keeper.Describe(c.d.p.Cluster, c.dated)
+	about := c.d.describe(c.dated)
 	about.Capture = c.Capture
 	return c.set.Describe(about)
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/host/storage"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/judge/settings"
 	"github.com/pollux-ha/pollux/cluster/operators"
 	"github.com/pollux-ha/pollux/cluster/operators/records"
 	"github.com/pollux-ha/pollux/cluster/pact"
@@ -74,6 +75,9 @@ type Order struct {
 	Spec     *pact.Spec `json:"spec,omitempty"`
 	Isolated bool       `json:"isolated,omitempty"`
 	Start    bool       `json:"start,omitempty"`
+	// Settings and StartAfter are for a guest that is recreated. Spec.StartAfter has only guests that exist.
+	Settings   settings.Settings `json:"settings,omitzero"`
+	StartAfter []string          `json:"start_after,omitempty"`
 	// Snapshot is the name of a new one, and the next three are about it.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Note     string        `json:"note,omitempty"`
@@ -111,6 +115,9 @@ func (o Order) Detail() map[string]any {
 	detail := map[string]any{"from": o.From}
 	if o.Spec != nil {
 		detail["hosts"], detail["memory_bytes"], detail["cpus"] = o.Spec.Hosts, o.Spec.MemoryBytes, o.Spec.CPUs
+	}
+	if o.Settings != (settings.Settings{}) {
+		detail["settings"] = o.Settings
 	}
 	if o.Snapshot != "" {
 		detail["snapshot"] = o.Snapshot

@@ -171,8 +171,8 @@ type Newcomer struct {
 	Bridge string   // of all its cards; "": those of the original
 }
 
-// Spec is that of a new guest for these disks. exists says whether the cluster has a guest of a name.
-func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, error) {
+// Spec is that of a new guest for these disks. mayFollow says whether it can start after a guest.
+func (f Found) Spec(n Newcomer, mayFollow func(guest string) bool) (pact.Spec, error) {
 	if f.Description == nil {
 		return pact.Spec{}, errors.New("the backup is too old to contain the guest's configuration: create the guest with `pollux guest create`, and restore onto it")
 	}
@@ -180,7 +180,7 @@ func (f Found) Spec(n Newcomer, exists func(guest string) bool) (pact.Spec, erro
 	s.Hosts = n.Hosts
 	s.CPU.Model = ""          // it is chosen for these hosts
 	s.CDROM = s.CDROM.Empty() // media are no part of a backup
-	s.StartAfter = slices.DeleteFunc(s.StartAfter, func(guest string) bool { return !exists(guest) })
+	s.StartAfter = slices.DeleteFunc(s.StartAfter, func(guest string) bool { return !mayFollow(guest) })
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		d.Storage = f.Storage[disks.Name(s, s.DiskIndex(i))]

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
 	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
 	"github.com/pollux-ha/pollux/cluster/host/snapshots"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -241,7 +240,7 @@ func (d *Desk) openPresent(a pact.Assignment) (*opened, error) {
 		}
 	}
 	var files []fsproxy.File
-	about := keeper.Describe(d.p.Cluster, a)
+	about := d.describe(a)
 	o := newOpened(Found{Description: &about}, func() {
 		for _, f := range files {
 			f.Close()

@@ -42,7 +42,7 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	staged.Hosts = j.NewHosts
+	staged.Hosts, staged.Settings = j.NewHosts, j.Settings
 	unclaim := func() {}
 	if !j.UsesReserve {
 		if unclaim, err = j.claim(ctx, j.Needs, staged.Dir()); err != nil {
@@ -105,6 +105,9 @@ func (d *Desk) target(o Order) (a pact.Assignment, c pact.Command, err error) {
 	c.Restoration = &pact.Restoration{Host: host, DiskBytes: a.Spec.DiskBytes(), Created: a.Created, Isolated: o.Isolated}
 	if o.Memory {
 		c.Restoration.MemoryOf = &a.Spec
+	}
+	if o.Spec != nil && len(o.StartAfter) > 0 {
+		d.withStartOrder(&c, o.StartAfter)
 	}
 	return a, c, nil
 }
@@ -200,6 +203,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 			return ctx.Err()
 		}
 	}
+	d.restoreSettings(ctx, s)
 	j.step("moving the disks into place")
 	for said := ""; ; {
 		a, exists := d.p.Node.Guest(j.Guest)

@@ -178,7 +178,7 @@ func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze,
 		return full(dir)
 	})
 	if err == nil && c.reflink {
-		about := keeper.Describe(d.p.Cluster, c.dated)
+		about := d.describe(c.dated)
 		about.Capture, about.Suspect = c.Capture, c.set.Suspect()
 		err = snapshots.WriteManifest(dir, guest, about)
 	}

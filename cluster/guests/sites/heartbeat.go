@@ -20,6 +20,8 @@ const heartbeatEvery = time.Minute
 type Greeting struct {
 	// Exists says, for each guest that the sender has sent, whether it still has the guest.
 	Exists map[string]bool `json:"exists,omitempty"`
+	// Intents says, for each guest that it sends, whether that is meant to run.
+	Intents map[string]site.Intent `json:"intents,omitempty"`
 	// List asks for the restore points that the receiver has of this guest.
 	List string `json:"list,omitempty"`
 }
@@ -33,8 +35,8 @@ type heartbeat struct {
 }
 
 func (h *heartbeat) tick(ctx context.Context, transferred bool) {
-	err := h.reportUnchecked(ctx)
-	if g := h.greeting(); transferred || time.Now().After(h.next.until) || !maps.Equal(g.Exists, h.sent.Exists) {
+	err := errors.Join(h.reportUnchecked(ctx), h.noteRunning(ctx, h.to))
+	if g := h.greeting(); transferred || time.Now().After(h.next.until) || !maps.Equal(g.Exists, h.sent.Exists) || !maps.Equal(g.Intents, h.sent.Intents) {
 		h.sent = g
 		if err = errors.Join(err, h.beat(ctx, g)); err == nil {
 			h.next = wait{until: time.Now().Add(heartbeatEvery)}
@@ -55,6 +57,7 @@ func (h *heartbeat) greeting() Greeting {
 	for _, guest := range h.recorded(h.to) {
 		_, g.Exists[guest] = h.p.Node.Guest(guest)
 	}
+	g.Intents = h.intents(h.to)
 	return g
 }
 
@@ -125,13 +128,18 @@ func (l *line) greet(ctx context.Context, g Greeting) (Answer, error) {
 	return l.ask(ctx, "greet", body)
 }
 
-// Heartbeat answers a sender's heartbeat, and records which guests the sender has deleted. It reads no files.
+// Heartbeat answers a sender's heartbeat, and records which guests the sender has deleted or stopped. It reads no files.
 func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer {
 	a := Greet(t)
 	if a.Refused != "" {
 		return a
 	}
 	a.Encrypts = s.p.Keyring.Keys().Enabled()
+	if d := s.depot(t.Name); g.Intents != nil {
+		s.mu.Lock()
+		d.intents = g.Intents
+		s.mu.Unlock()
+	}
 	a.Points, a.Versions = t.Received(s.p.Catalog.List(g.List)), map[string]string{}
 	for guest := range g.Exists {
 		a.Versions[guest] = site.Version(nil)
@@ -146,7 +154,7 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 		a.Versions[guest] = site.Version(t.Received(s.p.Catalog.List(guest)))
 		// After a failure, the next heartbeat brings the same list.
 		_ = s.update(ctx, t, guest, func(r *site.Record) {
-			if exists {
+			if r.SetIntent(g.Intents[guest], time.Now().UTC()); exists {
 				r.Deleted = time.Time{}
 			} else if r.Deleted.IsZero() {
 				r.Deleted = time.Now().UTC()

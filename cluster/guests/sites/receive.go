@@ -59,7 +59,8 @@ type Answer struct {
 
 // depot is where this host keeps the copies of a site. Whoever has the turn may use its files, and the fields below that.
 type depot struct {
-	heard time.Time // when the site last showed its token; guarded by Sites.mu
+	heard   time.Time              // when the site last showed its token; guarded by Sites.mu
+	intents map[string]site.Intent // of its last heartbeat; likewise
 	// inspections has, by guest, a channel that is closed when its delivery has been inspected. An inspection does not hold the turn.
 	inspections sync.Map
 	unpruned    sync.Map    // names of the guests whose retention is due
@@ -433,7 +434,10 @@ func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 			return err
 		}
 		newest, _ := site.Select(held, time.Time{})
-		if err := s.update(ctx, t, guest, func(r *site.Record) { r.Time = newest.Time }); err != nil {
+		if err := s.update(ctx, t, guest, func(r *site.Record) {
+			r.Time = newest.Time
+			r.SetIntent(s.reportedIntent(t, guest), time.Now().UTC())
+		}); err != nil {
 			return fmt.Errorf("record the site copy: %w", err)
 		}
 		s.depot(t.Name).unpruned.Store(guest, nil)

@@ -287,7 +287,7 @@ func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backups.Parc
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
 	a, _ := l.p.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
-		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b}); number == b.Number {
+		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
 			r.Sending, r.Done = nil, b.At
 		}
 	})

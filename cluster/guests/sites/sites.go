@@ -361,7 +361,10 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 
 // Send has the backups of plans sent to a site.
 func (s *Sites) Send(ctx context.Context, t site.Site, operator string) error {
-	return s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": t.Settings})
+	if err := s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": t.Settings}); err != nil {
+		return err
+	}
+	return s.noteRunning(ctx, &t)
 }
 
 // CheckRevoke returns the site for Revoke.

@@ -27,7 +27,8 @@ const jobEvery = 100 * time.Millisecond
 // Step is a guest that is to be taken over. With an Error it is left out.
 type Step struct {
 	site.Taken
-	From restores.Origin
+	From   restores.Origin
+	Intent site.Intent
 	// Job is the ID of the restore on this host that Begin orders.
 	Job   string
 	Begin func(context.Context) error
@@ -73,7 +74,9 @@ func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before t
 }
 
 func (s *Sites) step(ctx context.Context, t *site.Site, guest string, before time.Time) Step {
-	step := Step{Taken: site.Taken{Guest: guest}, before: before}
+	r := s.record(t, guest)
+	r.SetIntent(s.reportedIntent(t, guest), time.Now()) // without a quorum it was not recorded
+	step := Step{Taken: site.Taken{Guest: guest}, Intent: r.IntentAt(before), before: before}
 	copies, err := s.copies(ctx, t, guest)
 	good, damaged := site.Select(copies, before)
 	switch {

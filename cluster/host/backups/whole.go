@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/judge/settings"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/encryption"
 	"github.com/pollux-ha/pollux/internal/base/fsproxy"
@@ -26,6 +27,9 @@ const aboutMax = 48 << 10
 type Description struct {
 	Spec pact.Spec `json:"spec"`
 	UUID string    `json:"uuid"` // that the guest has seen
+	// Settings are those outside the spec, and Stopped is pact.Assignment.StoppedByOperator. 0.5.0 stored neither.
+	Settings settings.Settings `json:"settings,omitzero"`
+	Stopped  bool              `json:"stopped,omitempty"`
 	// Backup is random, and the same in all images of one backup.
 	Backup string `json:"backup"`
 	// Suspect says which data was already damaged on the host.

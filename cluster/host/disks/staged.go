@@ -14,6 +14,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/judge/settings"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/internal/base/blockdev"
 	"github.com/pollux-ha/pollux/internal/base/cbt"
@@ -48,6 +49,8 @@ type Staged struct {
 	Files []string `json:"files"`
 	// Hosts are the guest's hosts after the restore; nil: they don't change.
 	Hosts []string `json:"hosts,omitempty"`
+	// Settings are for the guest that Command creates.
+	Settings settings.Settings `json:"settings,omitzero"`
 	// Created and Term are those of the guest when the command was applied; 0: that is not known.
 	Created uint64    `json:"created,omitempty"`
 	Term    pact.Term `json:"term,omitempty"`

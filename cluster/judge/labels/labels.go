@@ -1,7 +1,7 @@
 // Package labels is what people write on a guest: tags, by which guests are found and chosen, and a note for whoever looks at it. It is pure.
 //
-// Labels are a document of the board and no part of a guest's spec. So no restore, revert or clone brings any along: a copy that had the tags of
-// its original would be stopped or started with it.
+// Labels are a document of the board and no part of a guest's spec. Only a restore that recreates the guest brings them back: a copy that had
+// the tags of its original would be stopped or started with it.
 package labels
 
 import (

@@ -116,10 +116,12 @@ type Copy struct {
 type Taken struct {
 	Guest string    `json:"guest"`
 	Time  time.Time `json:"time,omitzero"` // what it has written since is lost
-	// Done says that it was restored and told to start. Error says why it is left out, or has failed.
+	// Done says that it was restored and, unless Stopped, told to start. Error says why it is left out, or has failed.
 	Done     bool     `json:"done,omitempty"`
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Stopped says that it is not started, because an operator had stopped it.
+	Stopped bool `json:"stopped,omitempty"`
 	// Older says that a newer copy is damaged. A warning names it.
 	Older bool `json:"older,omitempty"`
 	// Deleted says that it is left out because the sender has deleted it, which is not a failure.

@@ -143,6 +143,9 @@ type Record struct {
 	Error string    `json:"error,omitempty"`
 	// Deleted is when the receiver learned that the sender has deleted the guest.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Intent is what the sender has last reported, and IntentSince when the receiver learned it.
+	Intent      Intent    `json:"intent,omitempty"`
+	IntentSince time.Time `json:"intent_since,omitzero"`
 
 	// All that follows is the sender's. Sending is the backup under way, and Done the moment of the last one that needs no further attempt.
 	Sending *backupplan.Backup `json:"sending,omitempty"`
@@ -154,6 +157,8 @@ type Record struct {
 	TakenOver bool `json:"taken_over,omitempty"`
 	// Unchecked says that the guest booted without a reply from the other site, and that none has come since.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Ran says that the guest was meant to run at some time while it was sent back to a failed site.
+	Ran bool `json:"ran,omitempty"`
 	// Series is that of the last copy that arrived, and Listed the Version of the restore points that were last fetched.
 	Series string `json:"series,omitempty"`
 	Listed string `json:"listed,omitempty"`

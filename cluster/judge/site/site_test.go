@@ -111,9 +111,10 @@ func TestDecideBoot(t *testing.T) {
 
 func TestTheNewerCopyGetsAMACAddress(t *testing.T) {
 	card := func(mac, bridge string) []pact.NetSpec { return []pact.NetSpec{{MAC: mac, Bridge: bridge}} }
-	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan")}, {"ehr2", ago(1), card("0a", "alias")}, {"lab", ago(5), card("0a", "dmz")}},
+	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan"), false}, {"ehr2", ago(1), card("0a", "alias"), false}, {"lab", ago(5), card("0a", "dmz"), false},
+		{"retired", ago(0), card("0a", "lan"), true}},
 		strings.NewReplacer("alias", "lan").Replace)
-	if len(got) != 1 || !strings.HasPrefix(got["ehr"], "ehr2 has the same MAC") {
+	if len(got) != 2 || got["retired"] == "" || !strings.HasPrefix(got["ehr"], "ehr2 has the same MAC") {
 		t.Error(got)
 	}
 }
@@ -132,5 +133,21 @@ func TestFallback(t *testing.T) {
 		if got := Fallback(all, time.Time{}, all[2], c.unreadable); strings.TrimPrefix(got, "the newest good copy is ") != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
+	}
+}
+
+func TestWhichGuestsAFailoverStarts(t *testing.T) {
+	for _, c := range []struct {
+		intent, other Intent
+		starts        bool
+	}{{Running, Stopped, true}, {"", Stopped, true}, {Stopped, Stopped, false}, {Returning, Stopped, true}, {Returning, Running, false}} {
+		if got := Starts(map[string]Intent{"g": c.intent, "other": c.other})["g"]; got != c.starts {
+			t.Errorf("%+v", c)
+		}
+	}
+	var r Record
+	now := time.Now()
+	if r.SetIntent(Stopped, now); r.IntentAt(now.Add(-time.Hour)) != "" || r.IntentAt(time.Time{}) != Stopped {
+		t.Error("a stop counts before it happened, or not afterwards")
 	}
 }

@@ -13,21 +13,26 @@ import (
 
 // Candidate is a guest that a takeover could restore.
 type Candidate struct {
-	Guest string
-	Time  time.Time      // of its copy
-	Nets  []pact.NetSpec // on this site's bridges
+	Guest   string
+	Time    time.Time      // of its copy
+	Nets    []pact.NetSpec // on this site's bridges
+	Stopped bool
 }
 
-// Conflicts returns, by guest, why candidates can't run beside the others. Of two with the same MAC address on a bridge, the newer copy wins.
-// device returns the bridge device of a network name.
+// Conflicts returns, by guest, why candidates can't run beside the others. Of two with the same MAC address on a bridge, one that starts wins,
+// and then the newer copy. device returns the bridge device of a network name.
 func Conflicts(all []Candidate, device func(string) string) map[string]string {
 	address := func(n pact.NetSpec) string { return strings.ToLower(n.MAC) + " on " + device(n.Bridge) }
 	newestFirst := func(a, b Candidate) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Guest, b.Guest)) }
 	owners, conflicts := map[string]string{}, map[string]string{}
-	for _, c := range slices.SortedFunc(slices.Values(all), newestFirst) {
+	all = slices.SortedFunc(slices.Values(all), newestFirst)
+	only := func(stopped bool) []Candidate {
+		return slices.DeleteFunc(slices.Clone(all), func(c Candidate) bool { return c.Stopped != stopped })
+	}
+	for _, c := range append(only(false), only(true)...) {
 		if i := slices.IndexFunc(c.Nets, func(n pact.NetSpec) bool { return owners[address(n)] != "" }); i >= 0 {
 			taken := address(c.Nets[i])
-			conflicts[c.Guest] = fmt.Sprintf("%s has the same MAC address %s, and a copy that is at least as new: choose with --guest", owners[taken], taken)
+			conflicts[c.Guest] = fmt.Sprintf("%s has the same MAC address %s, and takes precedence: choose with --guest", owners[taken], taken)
 			continue
 		}
 		for _, n := range c.Nets {

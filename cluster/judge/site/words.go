@@ -13,6 +13,10 @@ func (g Taken) Words() string {
 	switch {
 	case g.Error != "":
 		return "failover failed: " + g.Error
+	case g.Done && g.Stopped:
+		return "restored, stays stopped"
+	case g.Stopped:
+		return "to be restored and left stopped, as at that site"
 	case g.Done:
 		return "restored, start requested"
 	}

@@ -7,10 +7,10 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/judge/activity"
 	"github.com/pollux-ha/pollux/cluster/judge/overlap"
+	"github.com/pollux-ha/pollux/cluster/judge/placement"
 	"github.com/pollux-ha/pollux/cluster/members"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/cluster/placer"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/names"
 	"github.com/pollux-ha/pollux/internal/base/opinfo"
@@ -20,7 +20,7 @@ var SetHosts = declare(Declaration{
 	Name: "set-hosts", Route: "POST /api/v1/guests/{name}/hosts", Summary: "Set a guest's hosts, and move its replica",
 	Roles: admins, Level: 2, Overlap: overlap.Move, Task: activity.ReplicaMove, goal: goalMoved,
 	Audit: logged("set", "set", "the hosts of {guest}[ to {hosts}][ (it was {before})]", 0),
-	replaces: guestResource(pact.SetHosts, placer.RuleKind, func(g *console.Guest) string { // it also removes the placement rule
+	replaces: guestResource(pact.SetHosts, placement.RuleKind, func(g *console.Guest) string { // it also removes the placement rule
 		return revisionOf(g.Assignment.Revision(pact.SetHosts), g.Pool)
 	}, nil),
 }, func(c *call, q *console.SetHostsRequest, _ *console.Guest) (action, error) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/pollux-ha/pollux/cluster/guests/hosting"
+	"github.com/pollux-ha/pollux/cluster/judge/placement"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/placer"
 	"github.com/pollux-ha/pollux/console"
@@ -74,7 +75,7 @@ var SetGuestPlacement = declare(Declaration{
 	Name: "set-placement", Route: "POST /api/v1/guests/{name}/placement", Summary: "Add a guest to the pool, or pin its hosts",
 	Roles: admins, Level: 3,
 	Audit: logged("set", "set", "the placement of {guest}[ to {placement}][ (it was {before})]", 0),
-	replaces: guestDocument(placer.RuleKind, func(g *console.Guest) any {
+	replaces: guestDocument(placement.RuleKind, func(g *console.Guest) any {
 		if g.Pool == nil {
 			return nil
 		}

@@ -95,6 +95,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, err
 		if _, answer.Warnings, err = c.checkNew(c.r, p.Guest, p.Spec, p.Start); err != nil {
 			return nil, err
 		}
+		c.warn(c.planSettings(c.ctx, &p)...)
 	}
 	c.warn(p.Warnings...)
 	for _, why := range p.Elsewhere {

@@ -150,25 +150,36 @@ var TakeOverSite = declare(Declaration{
 
 // planTakeover plans a restore for each step, and puts them in the order in which their guests start.
 func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sites.Step) (steps []sites.Step) {
-	after, byName := map[string][]string{}, map[string]sites.Step{}
-	var candidates []site.Candidate
-	covered := slices.ContainsFunc(s.d.Guests().Backups.Policies(), func(p console.BackupPolicyStatus) bool { return p.Tag == "" }) // copies have no tags
+	after, byName, intents := map[string][]string{}, map[string]sites.Step{}, map[string]site.Intent{}
+	plans := map[string]guests.Plan{}
 	for _, step := range found {
-		after[step.Guest] = nil
+		var err error
 		if step.Error == "" {
-			p, warnings, err := s.planTaken(r, q, step.From)
-			if err != nil {
-				step.Error = s.d.Guests().Sites.Explain(r.Context(), t, step, err.Error(), backups.IsDamage(err))
-			} else {
-				after[step.Guest] = p.Found.Description.Spec.StartAfter
-				candidates = append(candidates, site.Candidate{Guest: step.Guest, Time: step.Time, Nets: p.Spec.Nets})
-				if !covered {
-					warnings = append(warnings, fmt.Sprintf("it has no backup plan here: set one with `pollux backup plan set %s`", plain.Shell(step.Guest)))
-				}
-				step.Job, step.Warnings, step.Begin = p.ID, append(step.Warnings, warnings...), func(ctx context.Context) error { return s.beginTaken(ctx, p) }
-			}
+			plans[step.Guest], err = s.planCopy(r, q, step.From)
 		}
-		byName[step.Guest] = step
+		if d := plans[step.Guest].Found.Description; err != nil {
+			step.Error = s.d.Guests().Sites.Explain(r.Context(), t, step, err.Error(), backups.IsDamage(err))
+		} else if d != nil && step.Intent == "" && d.Stopped {
+			step.Intent = site.Stopped
+		}
+		after[step.Guest], byName[step.Guest], intents[step.Guest] = nil, step, step.Intent
+	}
+	var candidates []site.Candidate
+	for guest, starts := range site.Starts(intents) {
+		step, p := byName[guest], plans[guest]
+		if step.Error != "" {
+			continue
+		}
+		p.Start, step.Stopped = starts, !starts
+		if warnings, err := s.planTaken(r, q, &p); err != nil {
+			step.Error = err.Error()
+		} else {
+			after[guest] = p.StartAfter
+			candidates = append(candidates, site.Candidate{Guest: guest, Time: step.Time, Nets: p.Spec.Nets, Stopped: step.Stopped})
+			warnings = slices.Concat(step.Warnings, warnings, s.planSettings(r.Context(), &p))
+			step.Job, step.Warnings, step.Begin = p.ID, warnings, func(ctx context.Context) error { return s.beginTaken(ctx, p) }
+		}
+		byName[guest] = step
 	}
 	for guest, why := range site.Conflicts(candidates, s.d.Config().Bridge) {
 		byName[guest] = sites.Step{Taken: site.Taken{Guest: guest, Time: byName[guest].Time, Error: why}}
@@ -179,18 +190,21 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 	return steps
 }
 
-// planTaken plans the restore of a guest of another site. What the copy says of the guest is that site's word: it chooses no bridge here, and no
-// file that a user could not name.
-func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from restores.Origin) (p guests.Plan, warnings []string, err error) {
+// planCopy plans the restore of a site copy as a new guest.
+func (s *Server) planCopy(r *http.Request, q console.SiteTakeoverRequest, from restores.Origin) (p guests.Plan, err error) {
 	if _, exists := s.d.Node().Guest(from.Guest); !exists {
 		order := restores.Order{Kind: hostinfo.JobRestore, Guest: from.Guest, From: from, Start: true, Operator: q.Operator}
-		if p, err = s.d.Guests().Restores.Plan(r.Context(), guests.Wish{Host: s.d.Name(), Connected: true, Order: order}); err != nil {
-			return p, nil, err
-		}
+		p, err = s.d.Guests().Restores.Plan(r.Context(), guests.Wish{Host: s.d.Name(), Connected: true, Order: order})
 	}
-	if p.Spec == nil {
-		return p, nil, errors.New("a guest with this name already exists here, and is left unchanged")
+	if err == nil && p.Spec == nil {
+		err = errors.New("a guest with this name already exists here, and is left unchanged")
 	}
+	return p, err
+}
+
+// planTaken fits a guest of another site to this one. What the copy says of the guest is that site's word: it chooses no bridge here, and no
+// file that a user could not name.
+func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, p *guests.Plan) (warnings []string, err error) {
 	for i, n := range p.Spec.Nets {
 		switch nic := &p.Spec.Nets[i]; {
 		case q.Bridges[n.Network()] != "":
@@ -201,16 +215,16 @@ func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, from 
 			err = fmt.Errorf("map its bridge %s to a local bridge", plain.Shell(n.Bridge))
 		}
 		if err != nil {
-			return p, nil, err
+			return nil, err
 		}
 	}
 	p.Spec.UserFiles = true // another site has named them
-	if pair, warnings := s.withReplica(r, p); pair != nil {
+	if pair, warnings := s.withReplica(r, *p); pair != nil {
 		p.Spec = pair
-		return p, warnings, nil
+		return warnings, nil
 	}
-	_, warnings, err = s.checkNew(r, p.Guest, p.Spec, true)
-	return p, warnings, err
+	_, warnings, err = s.checkNew(r, p.Guest, p.Spec, p.Start)
+	return warnings, err
 }
 
 // withReplica adds a second host to a guest that had only one at the other site, preferring hosts that answer and fit.
@@ -225,7 +239,7 @@ func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *pact.Spec, w
 		}
 		spec := p.Spec.Clone()
 		spec.Hosts = []string{p.Host, m.Name}
-		_, found, err := s.checkNew(r, p.Guest, &spec, true)
+		_, found, err := s.checkNew(r, p.Guest, &spec, p.Start)
 		if err != nil {
 			continue
 		}
@@ -241,10 +255,6 @@ func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *pact.Spec, w
 
 // beginTaken orders such a restore, when those of the guests before it are over.
 func (s *Server) beginTaken(ctx context.Context, p guests.Plan) error {
-	p.Spec.StartAfter = slices.DeleteFunc(slices.Clone(p.Found.Description.Spec.StartAfter), func(guest string) bool {
-		_, exists := s.d.Node().Guest(guest)
-		return !exists
-	})
 	// A guest that was restored before may have taken an address since the plan was made.
 	if err := s.d.Guests().Register.CheckCreate(p.Guest, *p.Spec); err != nil {
 		return err

@@ -116,6 +116,7 @@ func TestFailingBackSendsWhatDiffers(t *testing.T) {
 	north.backsUp(disk)
 	image := south.gets("north", 2)
 	passed(line, "the second series", 0, 1*MiB)
+	south.takesOver("north", image, disk)
 
 	// The north's guest has written on, and its last backup has rotted in another place. So each of the two has something that the other lacks.
 	north.halts("g")
@@ -131,7 +132,6 @@ func TestFailingBackSendsWhatDiffers(t *testing.T) {
 	rand.Read(rotten[9*MiB:][:3*MiB])
 	north.ok(nil, os.WriteFile(own[0], rotten, 0o600))
 
-	south.takesOver("north", image, disk)
 	south.ok(south.client.RemoveSite(ctx, "north", console.SiteOrder{}))
 	rand.Read(disk[6*MiB:][:MiB])
 	disk[100]++

@@ -70,12 +70,9 @@ func TestAReturningSiteDoesNotBootGuestsThatWereTakenOver(t *testing.T) {
 	north.losesPower()
 
 	south.ok(south.client.RevokeSite(ctx, "north", console.SiteOrder{}))
-	taken, err := south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"})
-	if err != nil || !strings.Contains(strings.Join(taken.Guests[0].Warnings, " "), "no backup plan") {
-		t.Fatalf("%+v, %v", taken, err)
-	}
+	south.ok(south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"}))
 	north.start()
-	south.finds("g", "it has a replica", func(g *console.Guest) bool { return g.Replica == "d" })
+	south.finds("g", "it has a replica and its plan", func(g *console.Guest) bool { return g.Replica == "d" && deref(g.Backups).Plan != nil })
 	north.siteAlarm(alarms.SiteTakenOver, "none boots here")
 	held := north.finds("g", "its status says why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
 	if held.Assignment.Primary != before {

@@ -106,6 +106,8 @@ func lostSince(answer json.RawMessage) string {
 		}
 		if g.Error != "" {
 			text += " (" + g.Error + ")"
+		} else if g.Stopped {
+			text += ", and stays stopped"
 		}
 		said = append(append(said, text), g.Warnings...)
 	}
