@@ -124,7 +124,7 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	})
 	is("template", func(g *console.Guest) bool { return len(g.Snapshots) == 1 })
 
-	c.Play(5, "end.yml", "-e", "@vars.yml", "-i", "pollux.yml")
+	c.Play(6, "end.yml", "-e", "@vars.yml", "-i", "pollux.yml")
 	is("g", func(g *console.Guest) bool {
 		return g.State == "stopped" && g.Spec.MemoryBytes == 2<<20 && g.Spec.CPUs == 3 && (g.Backups == nil || g.Backups.Plan == nil)
 	})
