@@ -2,12 +2,7 @@ package daemon
 
 import (
 	"net/http"
-
-	"github.com/pollux-ha/pollux/cluster/judge/move"
 )
-
-// Move is the name that console.GuestMove had in release 0.2.0.
-type Move = move.GuestMove
 
 // ServeHTTP lets a Daemon be passed to console.Serve, which hands it to package api. That package imports this one, so it can't be linked from
 // here: requests reach this method only in a program that lacks it, or that does not use console.Serve.

@@ -139,8 +139,17 @@ type Daemon struct {
 }
 
 // Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
-// guests can run here. guard may be nil too.
-func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
+// guests can run here.
+func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, log *zap.Logger) (*Daemon, error) {
+	var guard *memguard.Guard
+	if role == pki.RoleHost {
+		guard = memguard.New("/")
+	}
+	return OpenWithGuard(cfg, role, version, cpu, guard, log)
+}
+
+// OpenWithGuard is Open with another guard for guest memory. With nil, the host's settings are neither changed nor checked.
+func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
 	log, recentLog := logging.Remember(log)
 	d := &Daemon{
 		cfg: cfg, name: cfg.Name, role: role, version: version, log: log, recentLog: recentLog,
@@ -293,7 +302,9 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	})
 	d.evacuation = evacuation.New(evacuation.Parts{
 		Config: d.cfg, Operators: d.operators, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Quarantine: d.quarantine,
-		Ask: func(ctx context.Context, host string) (HostInfo, error) { return d.reports.Of(ctx, host, pollTimeout) },
+		Ask: func(ctx context.Context, host string) (peers.HostInfo, error) {
+			return d.reports.Of(ctx, host, pollTimeout)
+		},
 	})
 	d.preflight = preflight.New(preflight.Parts{
 		Config: d.cfg, Role: d.role, Version: d.version, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Peers: d.peers, CPU: d.cpu,

@@ -14,18 +14,19 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/picture"
 )
 
 // Picture is what this member knows of the cluster now. hosts are what the members say.
-func (d *Daemon) Picture(hosts map[string]HostInfo) *picture.Picture {
+func (d *Daemon) Picture(hosts map[string]peers.HostInfo) *picture.Picture {
 	p := d.present(hosts)
 	p.Forecast = d.placer.Forecast(p)
 	return p
 }
 
 // present is a picture without its forecast.
-func (d *Daemon) present(hosts map[string]HostInfo) *picture.Picture {
+func (d *Daemon) present(hosts map[string]peers.HostInfo) *picture.Picture {
 	st := d.node.Status()
 	p := &picture.Picture{
 		Self: d.name, Now: time.Now(), Hosts: hosts, Leader: st.Leader, Term: st.Term, Index: st.Applied,
@@ -84,7 +85,7 @@ func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []picture.Member)
 }
 
 // PictureGuests are all guests of a picture, but for the hosts that can't run them.
-func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
+func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []picture.Guest {
 	guests := slices.Collect(d.node.EachGuest()) // a picture is shared, and nobody changes it
 	all := make([]picture.Guest, 0, len(guests))
 	judge, told := d.reports.Judge(), picture.Sort(hosts)
@@ -106,7 +107,7 @@ func (d *Daemon) PictureGuests(hosts map[string]HostInfo) []picture.Guest {
 }
 
 // PictureGuest is one guest of a picture. It need not exist yet, or any more.
-func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]HostInfo) picture.Guest {
+func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]peers.HostInfo) picture.Guest {
 	told := picture.Sort(hosts)
 	g := told.Guest(a, d.reports.Health(a))
 	if _, exists := d.node.Guest(a.Guest); !exists {

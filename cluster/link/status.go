@@ -108,14 +108,6 @@ type Status struct {
 	AheadFull string `json:"ahead_full,omitempty"`
 	// Memory is the image of a suspended guest that the process writes or reads; nil: none.
 	Memory *Memory `json:"memory,omitempty"`
-
-	// Programs written against 0.4.0 reach the same values through these groups (statusgroups.go). New fields go above.
-	Replication `json:"-"`
-	Integrity   `json:"-"`
-	Environment `json:"-"`
-	Devices     `json:"-"`
-	Operations  `json:"-"`
-	decoded     *Status // as UnmarshalJSON left it
 }
 
 // Sent says how many pages went to the replica in which form.

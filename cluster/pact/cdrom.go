@@ -138,11 +138,3 @@ func setCDROM(a *Assignment, cmd Command) string {
 	}
 	return refused
 }
-
-// CanSetCDROM returns why the guest's medium can't be changed, or "".
-//
-// Deprecated: It is for programs written against 0.2.0. Use WithCDROM.
-func (a Assignment) CanSetCDROM() string {
-	_, refused := a.WithCDROM(CDROM{Drive: true, Bus: a.Spec.CDROM.Bus}, 0)
-	return refused
-}

@@ -6,23 +6,12 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
 )
-
-// opaque is the type that programs written against 0.2.0 pass to console.Serve, which accepts any handler.
-const opaque = "cluster/daemon.Daemon"
-
-// accepted are the differences from 0.2.0 that 0.3.0 has released in its turn. CHANGELOG.md lists those that can break a program.
-var accepted = []string{
-	"Serve: changed",                     // it takes any handler, and a daemon is one (TestReleasedPrograms in member)
-	"Type cluster/members.Move: changed", // console declared it as daemon.Move, which still fits
-	"console.EventsEnd: old is comparable", "cluster/pact.DiskSpec: old is comparable", "(*cluster/pki.Site).Troubles: changed",
-}
 
 func readExports(t *testing.T, release, name string) *types.Package {
 	t.Helper()
@@ -38,7 +27,8 @@ func readExports(t *testing.T, release, name string) *types.Package {
 }
 
 // exposed returns the module's types that a package's exports lead to, each with one path to it.
-func exposed(pkg *types.Package) map[types.Object]string {
+// Without allMethods it leaves out what only the methods of other packages' types lead to.
+func exposed(pkg *types.Package, allMethods bool) map[types.Object]string {
 	found := map[types.Object]string{}
 	seen := map[types.Type]bool{}
 	var walk func(path string, typ types.Type)
@@ -57,12 +47,14 @@ func exposed(pkg *types.Package) map[types.Object]string {
 			for argument := range typ.TypeArgs().Types() {
 				walk(path, argument)
 			}
-			if !strings.HasPrefix(typ.String(), module) || typeText(typ) == opaque {
+			if !strings.HasPrefix(typ.String(), module) {
 				return
 			}
 			found[typ.Obj()] = path
 			for m := range typ.Methods() {
-				visit(path, m)
+				if allMethods || typ.Obj().Pkg() == pkg {
+					visit(path, m)
+				}
 			}
 			walk(path, typ.Underlying())
 		case *types.Struct:
@@ -93,51 +85,49 @@ func exposed(pkg *types.Package) map[types.Object]string {
 	return found
 }
 
-// incompatible runs apidiff on a released package together with the types that it exposes from others.
-func incompatible(released *types.Package, now types.Importer) (broken []string) {
-	before, after, aliased := newMerger(), newMerger(), map[types.Type]bool{}
-	declare := func(name string, o types.Object) {
-		before.declare(name, o)
-		if pkg, err := now.Import(o.Pkg().Path()); err == nil { // otherwise apidiff reports it as removed
-			after.declare(name, pkg.Scope().Lookup(o.Name()))
+// The exports of a package stay compatible with each release that has recorded them.
+func TestExportsStay(t *testing.T) {
+	tree, err := load("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, _ := filepath.Glob("testdata/*/*.export")
+	for _, file := range files {
+		release, name := filepath.Base(filepath.Dir(file)), strings.TrimSuffix(filepath.Base(file), ".export")
+		now, err := tree.importer.Import(module + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range apidiff.Changes(readExports(t, release, name), now).Changes {
+			if !c.Compatible {
+				t.Errorf("incompatible with %s/%s: %s", release, name, c.Message)
+			}
 		}
 	}
-	for _, name := range released.Scope().Names() {
-		o := released.Scope().Lookup(name)
-		if _, isType := o.(*types.TypeName); isType && o.Exported() {
-			aliased[types.Unalias(o.Type())] = true
-		}
-		declare(name, o)
+	if len(files) == 0 {
+		t.Error("no release has recorded its exports")
 	}
-	for o := range exposed(released) {
-		if o.Exported() && !aliased[o.Type()] { // programs have to import its package to name it
-			declare("Type "+typeText(o.Type()), o)
-		}
-	}
-	for _, c := range apidiff.Changes(before.pkg, after.pkg).Changes {
-		if !c.Compatible {
-			broken = append(broken, c.Message)
-		}
-	}
-	return broken
 }
 
-// importsOf resolves paths among a package and its dependencies.
-type importsOf struct{ *types.Package }
-
-func (i importsOf) Import(path string) (*types.Package, error) {
-	for _, p := range append(i.Imports(), i.Package) {
-		if p.Path() == path {
-			return p, nil
+// A client can name every type of the API without another import.
+func TestConsoleNamesEveryTypeThatItExposes(t *testing.T) {
+	tree, err := load("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pkg, err := tree.importer.Import(module + "console")
+	if err != nil {
+		t.Fatal(err)
+	}
+	named := map[types.Type]bool{}
+	for _, name := range pkg.Scope().Names() {
+		if o, is := pkg.Scope().Lookup(name).(*types.TypeName); is && o.Exported() {
+			named[types.Unalias(o.Type())] = true
 		}
 	}
-	return types.NewPackage(path, ""), nil
-}
-
-// Literals of link.Status that were written against 0.3.0 don't compile with 0.4.0.
-func TestBreakBehindAFieldIsFound(t *testing.T) {
-	broken := incompatible(readExports(t, "0.3.0", "console"), importsOf{readExports(t, "0.4.0", "console")})
-	if !slices.Contains(broken, "cluster/link.Status.Epochs: removed") {
-		t.Errorf("found only %q", broken)
+	for o, path := range exposed(pkg, false) {
+		if o.Exported() && !named[o.Type()] {
+			t.Errorf("console needs an alias for %s, which %s exposes", o.Type(), path)
+		}
 	}
 }

@@ -17,8 +17,6 @@ type Lists struct {
 	JSON, Config []string // see schema
 	// Exports is the export data of each of the public packages.
 	Exports map[string][]byte
-
-	importer types.Importer
 }
 
 // Read lists the public interface of the source tree in dir.
@@ -66,7 +64,7 @@ func Read(dir string) (*Lists, error) {
 	}
 	config := newSchema("toml")
 	config.add("@config", "pollux.toml", config.shape(root.Type(), ""))
-	return &Lists{sorted(routes(server)), sorted(documents.lines), sorted(config.lines), exports, tree.importer}, nil
+	return &Lists{sorted(routes(server)), sorted(documents.lines), sorted(config.lines), exports}, nil
 }
 
 // routes lists the patterns of the server's endpoints, declared operations and guest settings. A pattern that only appears elsewhere is not served.

@@ -74,5 +74,7 @@ var EndOwnSessions = declare(Declaration{
 	return endSessions(c, q, out)
 })
 
-// SetSessionCookie is console.SetSessionCookie.
-func SetSessionCookie(h http.Header, token string) { console.SetSessionCookie(h, token) }
+// SetSessionCookie stores a session token in the browser, such as the one that POST /api/v1/session/password returns.
+func SetSessionCookie(h http.Header, token string) {
+	h.Add("Set-Cookie", (&http.Cookie{Name: sessions.CookieName, Value: token, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode}).String())
+}

@@ -11,11 +11,23 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Caller is the user who has sent a request.
-type Caller = console.Caller
+// Caller is the user who sent a request.
+type Caller struct {
+	Name string
+	Role access.Role
+	// Session is the session's id, or empty if the user authenticated with a token.
+	Session string
+}
 
-// CallerOf is console.CallerOf.
-func CallerOf(r *http.Request) (Caller, bool) { return console.CallerOf(r) }
+// CallerOf returns the authenticated user of a request. There is none on the Unix socket, or on routes that need no login.
+func CallerOf(r *http.Request) (Caller, bool) {
+	u, is := r.Context().Value(access.CallerKey{}).(access.User)
+	c := Caller{Name: u.Name, Role: u.Role}
+	if s, has := sessionOf(r); has {
+		c.Session = s.ID
+	}
+	return c, is
+}
 
 func sessionOf(r *http.Request) (*sessions.Session, bool) {
 	signer, _ := access.Shown(r.Context())

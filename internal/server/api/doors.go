@@ -13,12 +13,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
 )
 
 // Door is where a member answers over TLS: its api_address, as others reach it.
-type Door = console.Door
+type Door struct {
+	Name    string `json:"name"`
+	Address string `json:"address"` // like 10.77.1.1:7702
+}
 
 const (
 	// doorKind is of the board's documents that tell members' api_address, each under the member's name.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
 	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
@@ -30,7 +30,7 @@ func (s *Server) one(ctx context.Context, name string) (*console.Guest, error) {
 }
 
 // among is a guest as the hosts tell of it.
-func (s *Server) among(hosts map[string]daemon.HostInfo, name string) (*console.Guest, error) {
+func (s *Server) among(hosts map[string]peers.HostInfo, name string) (*console.Guest, error) {
 	a, err := s.d.Node().Find(name)
 	if err != nil {
 		return nil, err

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/monitor/causes"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/overview"
 )
@@ -39,15 +39,6 @@ func (s *Server) now(ctx context.Context) (view, error) {
 	return s.shared.last, nil
 }
 
-// View implements console.Server.View.
-func (s *Server) View(ctx context.Context) (*console.View, error) {
-	v, err := s.now(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &console.View{At: v.Now, Status: v.status, Alarms: v.Alarms, Readiness: v.Readiness}, nil
-}
-
 // Changes is closed as soon as a guest has changed its state or its host, or a member has fallen silent or answers again.
 func (s *Server) Changes() <-chan struct{} { return s.overview.Changes() }
 
@@ -67,7 +58,7 @@ func ofPage(r *http.Request) bool {
 }
 
 // hosts asks all members. A page looks again in a moment, and does not wait for one that is silent.
-func (s *Server) hosts(r *http.Request) map[string]daemon.HostInfo {
+func (s *Server) hosts(r *http.Request) map[string]peers.HostInfo {
 	if ofPage(r) {
 		return s.d.Reports().Soon(r.Context())
 	}

@@ -10,12 +10,12 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/judge/health"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/cluster/monitor/causes"
 	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/internal/server/overview"
@@ -23,7 +23,7 @@ import (
 
 // What is made of the members' answers at each look at a cluster with 1,000 guests, half of which have an alarm.
 func BenchmarkLook(b *testing.B) {
-	hosts := map[string]daemon.HostInfo{}
+	hosts := map[string]peers.HostInfo{}
 	var all []pact.Assignment
 	for i := range 1000 {
 		a := pact.Assignment{
@@ -33,7 +33,7 @@ func BenchmarkLook(b *testing.B) {
 		all = append(all, a)
 		for _, p := range a.Parties() {
 			h := hosts[p.Host]
-			h.Processes = append(h.Processes, daemon.ProcessInfo{Guest: a.Guest, Party: p, Status: &link.Status{Guest: a.Guest, Party: p, Term: 2, Mode: "protected"}})
+			h.Processes = append(h.Processes, peers.ProcessInfo{Guest: a.Guest, Party: p, Status: &link.Status{Guest: a.Guest, Party: p, Term: 2, Mode: "protected"}})
 			hosts[p.Host] = h
 		}
 	}

@@ -125,7 +125,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 	}
 	// The socket first: another daemon in the same run_dir is found out before anything is touched.
 	var d *daemon.Daemon
-	open := func() { d, err = daemon.Open(cfg, role, p.Version, p.HostCPU, p.MemoryGuard, log) }
+	open := func() { d, err = daemon.OpenWithGuard(cfg, role, p.Version, p.HostCPU, p.MemoryGuard, log) }
 	if waits != nil {
 		if failed := p.saying(cfg, role, waits, log, open); failed != nil || err != nil {
 			return errors.Join(advise(err), failed)

@@ -14,6 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/daemon"
 	"github.com/pollux-ha/pollux/cluster/judge/readiness"
 	"github.com/pollux-ha/pollux/cluster/monitor/causes"
+	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/picture"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/internal/base/throttle"
@@ -105,7 +106,7 @@ func (o *Overview) Now(ctx context.Context) (*View, error) {
 func (o *Overview) Changes() <-chan struct{} { return o.d.Reports().Changes() }
 
 // Look makes a view of what the members say.
-func (o *Overview) Look(hosts map[string]daemon.HostInfo) *View {
+func (o *Overview) Look(hosts map[string]peers.HostInfo) *View {
 	p := o.d.Picture(hosts)
 	all := causes.Find(p, o.desk.Alarms()...)
 	o.date(all, hosts)
@@ -115,7 +116,7 @@ func (o *Overview) Look(hosts map[string]daemon.HostInfo) *View {
 }
 
 // date has the alarms know since when they are there, as this member knows it or one of the others.
-func (o *Overview) date(all []alarms.Alarm, hosts map[string]daemon.HostInfo) {
+func (o *Overview) date(all []alarms.Alarm, hosts map[string]peers.HostInfo) {
 	var told []map[string]int64
 	for name, h := range hosts {
 		if name != o.d.Name() && h.Ahead.Abs() <= causes.ClockSkew {

@@ -180,13 +180,10 @@ func TestAnOutdatedFormKeepsBothChanges(t *testing.T) {
 	}
 }
 
-func TestFormsOfTheLastReleaseLeadToTheEditor(t *testing.T) {
+func TestAFormWithoutARevisionChangesNothing(t *testing.T) {
 	site := editable(t, invented.Calm())
-	for _, id := range editorAddresses {
-		openForm(t, site, "/guests/g/do/"+id).shows("Edit the hardware of g")
-		if a := post(New(site, nil), "/guests/g/do/"+id, url.Values{"memory": {"4096"}, "cpus": {"2"}, "name": {"g"}}); a.Code != http.StatusConflict || len(site.Orders()) > 0 {
-			t.Error(id, a.Code, site.Orders())
-		}
+	if a := post(New(site, nil), "/guests/g/do/hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "name": {"g"}}); a.Code != http.StatusConflict || len(site.Orders()) > 0 {
+		t.Error(a.Code, site.Orders())
 	}
 }
 

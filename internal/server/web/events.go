@@ -67,9 +67,6 @@ func wanted(q url.Values) (url.Values, error) {
 			out.Set(name, t)
 		}
 	}
-	if before := out.Get("before"); !strings.Contains(before, ":") {
-		out.Del("before") // of a bookmark from when the page had one log
-	}
 	behind, _ := strconv.Atoi(q.Get("zone"))
 	zone, err := time.LoadLocation(q.Get("tz"))
 	if err != nil || q.Get("tz") == "" {

@@ -50,11 +50,7 @@ func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
 
 // forms are all orders of pages.
 func forms() []form {
-	var editors []form
-	for _, id := range editorAddresses {
-		editors = append(editors, form{path: "/guests/{name}/do/" + id, page: "editor", order: takeHardware})
-	}
-	return append([]form{
+	return []form{
 		{path: "/alarms/{id}/acknowledge", order: takeAlarm},
 		{path: "/alarms/{id}/release", order: releaseAlarm},
 		{path: "/incidents/{id}/acknowledge", order: acknowledgeIncident},
@@ -93,7 +89,8 @@ func forms() []form {
 		{path: "/encryption/rotate", page: "order", order: takeKey(api.RotateEncryptionKey)},
 		{path: "/encryption/keys", page: "order", order: takeKey(api.AddEncryptionKey)},
 		{path: "/sites/{name}/do/{order}", page: "order", order: ofSites.take},
-	}, editors...)
+		{path: "/guests/{name}/do/hardware", page: "editor", order: takeHardware},
+	}
 }
 
 func takeAlarm(v *visit, q url.Values) (string, *view, error) {

@@ -20,9 +20,6 @@ var hardwareOrder = order[*console.Guest]{
 	call:     binding[*console.Guest]{permission: api.SetHardware},
 }
 
-// editorAddresses lead to the editor. Earlier releases had a form at each.
-var editorAddresses = []string{"hardware", "disk-bus", "nic-model", "remove-disk", "remove-card", "screen", "trust"}
-
 var moveDiskOrder = order[*console.Guest]{
 	ID: "move-disk", Group: hardwareGroup, Title: "Move disk", keywords: "storage datastore", requires: "a stopped guest with a disk",
 	Notice: "Moves a disk of %[1]s to another storage on each of its hosts. The guest cannot start until its data is copied.",

@@ -2,11 +2,7 @@ package web
 
 // pages are all that can be looked at.
 func pages() []page {
-	var editors []page
-	for _, id := range editorAddresses {
-		editors = append(editors, page{path: "/guests/{name}/do/" + id, name: "editor", fixed: true, look: lookHardware})
-	}
-	return append([]page{
+	return []page{
 		{path: "/{$}", name: "overview", look: lookOverview},
 		{path: "/wall", name: "wall", look: lookWall},
 		{path: "/search", name: "search", fixed: true, look: lookSearch},
@@ -65,5 +61,6 @@ func pages() []page {
 		{path: "/sites", name: "sites", look: lookSites},
 		{path: "/sites/{name}", name: "sites", look: lookSites},
 		{path: "/sites/{name}/do/{order}", name: "order", fixed: true, look: ofSites.look},
-	}, editors...)
+		{path: "/guests/{name}/do/hardware", name: "editor", fixed: true, look: lookHardware},
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/link"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -41,8 +40,6 @@ func (s *schemas) of(t reflect.Type) object {
 		return object{"type": "string", "format": "date-time"}
 	case t == reflect.TypeFor[time.Duration]():
 		return object{"type": "integer", "format": "int64", "description": "nanoseconds"}
-	case t == reflect.TypeFor[link.Status](): // its MarshalJSON follows the tags
-		return s.refer(t)
 	case t.Kind() == reflect.Interface, t.Implements(reflect.TypeFor[json.Marshaler]()):
 		return object{}
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
