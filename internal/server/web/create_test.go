@@ -35,7 +35,7 @@ func TestAGuestIsCreated(t *testing.T) {
 	}
 	want := invented.M{"name": "ehr", "start": true, "unprotected_max_seconds": 1800.0, "spec": invented.M{
 		"hosts": []any{"b", "a"}, "firmware": "uefi", "memory_bytes": float64(3 << 29), "cpus": 2.0, "disks": []any{invented.M{"size_bytes": float64(40 << 30)}, invented.M{"size_bytes": float64(1 << 40)}},
-		"nets": []any{invented.M{"bridge": "lan", "mac": mac}, invented.M{"bridge": "dmz", "mac": "52:54:00:12:34:56"}}, "on_panic": "restart", "start_after": []any{"db", "dns"},
+		"nets": []any{invented.M{"bridge": "lan", "mac": mac, "untagged": true}, invented.M{"bridge": "dmz", "mac": "52:54:00:12:34:56", "untagged": true}}, "on_panic": "restart", "start_after": []any{"db", "dns"},
 		"cpu": invented.M{"policy": "pair"}, "cdrom": invented.M{"drive": true, "medium": "/srv/debian 12.iso"},
 	}}
 	if !reflect.DeepEqual(all[0].Body, want) {
