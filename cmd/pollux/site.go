@@ -109,7 +109,9 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 			if err != nil || r.DryRun {
 				return p.wouldDo(cmd, set, err, "change the settings of site "+args[0])
 			}
-			return p.write(cmd.OutOrStdout(), set, func(w io.Writer) { fmt.Fprintf(w, "site %s: settings changed; only --token-file issues a new token\n", plain.Text(args[0])) })
+			return p.write(cmd.OutOrStdout(), set, func(w io.Writer) {
+				fmt.Fprintf(w, "site %s: settings changed; only --token-file issues a new token\n", plain.Text(args[0]))
+			})
 		}
 		to, err := newTokenFile(file)
 		if err != nil {

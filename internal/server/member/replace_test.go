@@ -27,10 +27,10 @@ func TestReplacingRequests(t *testing.T) {
 	succeeds(t, err)
 	accepted, err := south.client.SetSite(t.Context(), console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "north", From: &console.SiteFrom{Directory: dir, QuotaBytes: 1 << 30}}})
 	succeeds(t, err)
-	later := func(hours time.Duration) string {
-		return time.Now().Add(hours * time.Hour).Format(`"` + time.RFC3339 + `"`)
+	later := func(d time.Duration) string {
+		return time.Now().Add(d).Format(`"` + time.RFC3339 + `"`)
 	}
-	expand := strings.NewReplacer("DIR", `"`+dir+`"`, "SOUTH", `"`+south.cfg.APIAddress+`"`, "TOKEN", `"`+accepted.Token+`"`, "FROM", later(5), "UNTIL", later(6)).Replace
+	expand := strings.NewReplacer("DIR", `"`+dir+`"`, "SOUTH", `"`+south.cfg.APIAddress+`"`, "TOKEN", `"`+accepted.Token+`"`, "FROM", later(5*time.Hour), "UNTIL", later(6*time.Hour)).Replace
 
 	for i, c := range []struct {
 		route, query, revision string // revision is a path in the query's response
