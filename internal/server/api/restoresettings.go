@@ -26,6 +26,9 @@ func (s *Server) planSettings(ctx context.Context, p *guests.Plan) (warnings []s
 			set.Placement, warnings = nil, append(warnings, "it gets fixed hosts instead of its placement rule: "+err.Error())
 		}
 	}
+	if p.Isolated && p.Found.Description.Cluster != s.d.ClusterID() { // a rehearsal must not add to the original's backups
+		set.BackupPlan = nil
+	}
 	if warning := s.planBackups(ctx, &pact.Assignment{Guest: p.Guest, Spec: *p.Spec}, &set); warning != "" {
 		warnings = append(warnings, warning)
 	}

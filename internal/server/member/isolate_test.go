@@ -2,6 +2,7 @@ package member
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -72,6 +73,10 @@ func TestGuestsThatBootedUncheckedAreDisconnectedAfterASiteFailover(t *testing.T
 	south.ok(nil, err)
 	if probe, err := south.client.Restore(ctx, "g", console.RestoreRequest{Directory: folders[0], As: "probe", DryRun: true}); err != nil || !probe.Isolated {
 		t.Errorf("a test restore while the first site runs: %+v, %v", probe, err)
+	}
+	rehearsal, err := south.client.Restore(ctx, "g", console.RestoreRequest{Directory: folders[0], DryRun: true})
+	if err != nil || !rehearsal.Isolated || !strings.Contains(strings.Join(rehearsal.Warnings, " "), "no backup plan") {
+		t.Errorf("a rehearsal must not back up into the original's directory: %+v, %v", rehearsal, err)
 	}
 
 	north.losesPower()
